@@ -42,6 +42,7 @@ class Change:
     Attributes:
         destination: The members that name the Schedule or the doctor, if those of `resource` may not.
         is_relocated: The visit moves to another Schedule.
+        fetched: The resources that were read for this write, by reference, so that none is read twice.
     """
 
     stored: Doc
@@ -50,6 +51,7 @@ class Change:
     origin: str | None = None
     destination: Doc = field(default_factory=dict)
     is_relocated: bool = False
+    fetched: dict[str, Doc] = field(default_factory=dict)
 
     @property
     def is_move(self) -> bool:
@@ -106,7 +108,9 @@ class Bookings:
         owner = str(origin or change.origin or f"Appointment/{change.stored.get('id')}")
         if change.reserves:
             with before_write():
-                slot = await self.slots.reserve(change.requested, owner, until, is_move=change.is_move)
+                slot = await self.slots.reserve(
+                    change.requested, owner, change.fetched, until, is_move=change.is_move
+                )
             change.assign(slot)
         try:
             response = await self._in_transaction(change, owner, until)

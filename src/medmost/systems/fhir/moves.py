@@ -19,7 +19,7 @@ from medmost.systems.fhir.identifiers import value_of
 from medmost.systems.fhir.normalize.places import of_type
 from medmost.systems.fhir.reader import FhirReader
 
-Link = Callable[[Doc, Doc, float], Awaitable[None]]
+Link = Callable[[Doc, Doc, float], Awaitable[object]]
 """Adds literal references to the logical ones in a document that a second document does not have."""
 
 

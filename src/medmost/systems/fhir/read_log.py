@@ -5,9 +5,12 @@ It distinguishes resources that the server has stopped returning from those that
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Collection
-from datetime import datetime
+from datetime import UTC, datetime
 from typing import Protocol
+
+HOURS_PER_WEEK = 7 * 24
 
 
 class RowStore(Protocol):
@@ -44,13 +47,21 @@ class ReadLog:
     async def add_schedules(self, actors: Collection[tuple[str, str]]) -> None:
         """Record pairs of a Schedule and one of its doctors."""
         await self._add_rows({(f"actor:{doctor}", schedule) for schedule, doctor in actors})
+        joined = await self._join(actors, "week:")
+        await self._add_rows({(f"{doctor}|{week}", schedule) for schedule, doctor, week in joined})
 
-    async def schedules_of(self, doctors: Collection[str]) -> set[str]:
-        return await self._owners([f"actor:{doctor}" for doctor in doctors])
+    async def schedules_of(self, doctors: Collection[str], since: datetime, end: datetime) -> set[str]:
+        """Return the doctors' Schedules that have had Slots in a period, which is extended to whole weeks."""
+        weeks = range(_week(since), _week(end) + 1)
+        return await self._owners([f"{doctor}|{week}" for doctor in doctors for week in weeks])
 
     async def add_slots(self, slots: Collection[tuple[str, str, datetime]]) -> None:
         """Record each Slot with its Schedule and its start."""
-        await self._add_rows({(f"{schedule}|{_hour(start)}", slot) for slot, schedule, start in slots})
+        weeks = {(schedule, str(_week(start))) for __, schedule, start in slots}
+        rows = {(f"{schedule}|{_hour(start)}", slot) for slot, schedule, start in slots}
+        await self._add_rows(rows | {(f"week:{week}", schedule) for schedule, week in weeks})
+        joined = await self._join(weeks, "actor:")
+        await self._add_rows({(f"{doctor}|{week}", schedule) for schedule, week, doctor in joined})
 
     async def slots_in(self, schedules: Collection[str], since: datetime, end: datetime) -> set[str]:
         """Return the Slots that start in a period, which is extended to whole hours."""
@@ -61,6 +72,15 @@ class ReadLog:
         """Return pairs of a Slot and a Schedule to which it has belonged."""
         rows = await self.store.by_owners(slots) if self.store is not None else set()
         return {(slot, key.partition("|")[0]) for key, slot in rows}
+
+    async def _join(self, pairs: Collection[tuple[str, str]], prefix: str) -> list[tuple[str, str, str]]:
+        """Extend each pair with its Schedule's recorded doctors or weeks. Either can be read first."""
+        schedules = {schedule for schedule, __ in pairs}
+        recorded = defaultdict[str, list[str]](list)
+        for key, schedule in await self.store.by_owners(schedules) if self.store is not None else ():
+            if key.startswith(prefix):
+                recorded[schedule].append(key.removeprefix(prefix))
+        return [(schedule, value, other) for schedule, value in pairs for other in recorded[schedule]]
 
     async def _add(self, keys: list[str]) -> None:
         await self._add_rows({(key, key) for key in keys})
@@ -77,5 +97,15 @@ class ReadLog:
         return bool(await self._owners(keys))
 
 
+def whole_hours(since: datetime, end: datetime) -> tuple[datetime, datetime]:
+    """Return the period that `ReadLog.slots_in` covers, with an exclusive end."""
+    first, last = (datetime.fromtimestamp(hour * 3600, UTC) for hour in (_hour(since), _hour(end) + 1))
+    return first, last
+
+
 def _hour(moment: datetime) -> int:
     return int(moment.timestamp()) // 3600
+
+
+def _week(moment: datetime) -> int:
+    return _hour(moment) // HOURS_PER_WEEK

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from datetime import UTC, datetime, timedelta
 from urllib.parse import urlencode
 
@@ -12,28 +13,35 @@ from medmost.domain.errors import MedmostError
 from medmost.domain.record import Doc
 from medmost.systems.error_mapping import may_be_rejection
 from medmost.systems.fhir.client import UNSUPPORTED, FhirClient
-from medmost.systems.fhir.datatypes import descendants, instant
+from medmost.systems.fhir.datatypes import UnreadableError, descendants, instant
 from medmost.systems.fhir.graph import parse_reference
-from medmost.systems.fhir.read_log import ReadLog
+from medmost.systems.fhir.normalize.owners import objects
+from medmost.systems.fhir.normalize.visit_roles import Role, role_of
+from medmost.systems.fhir.read_log import ReadLog, whole_hours
 
 log = structlog.get_logger()
 MAX_VISIT = timedelta(hours=8)
 MAX_PAGES = 3
 PAGE_SIZE = 100
 MAX_VALUES_PER_URL = 40
+LATEST_SCHEDULES = 30
+"""The number of a doctor's Schedules that are searched for Slots. The read log covers the older ones."""
 RETRACTED = "entered-in-error"
 DOCTOR_TYPES = ("Practitioner", "PractitionerRole")
 _Conditions = Sequence[tuple[str, str]]
 
 
 class RemovedSlots:
-    """The lookups for one reservation, all limited to its doctor. `until` is a monotonic deadline."""
+    """The lookups for one reservation, all limited to its doctor. `until` is a monotonic deadline.
 
-    def __init__(self, client: FhirClient, read_log: ReadLog, until: float) -> None:
+    `fetched` contains the resources that this write has already read, and receives further ones.
+    """
+
+    def __init__(self, client: FhirClient, read_log: ReadLog, fetched: dict[str, Doc], until: float) -> None:
         self._client = client
         self._read_log = read_log
         self._until = until
-        self._by_reference: dict[str, Doc] = {}
+        self._fetched = fetched
 
     async def exclude_from(self, slots: list[Doc]) -> list[Doc]:
         """Return the Slots that are neither retracted nor in an inactive Schedule."""
@@ -58,15 +66,39 @@ class RemovedSlots:
         # A visit may name its doctor only through its Slot.
         others = await self._other_slots(slot, doctors, since, end)
         visits += await self._referrers("Appointment", "slot", others, dates)
-        used = [visit.get("slot") for visit in visits if is_rival(visit) and _overlaps(visit, start, end)]
+        rivals = [visit for visit in visits if is_rival(visit) and _overlaps(visit, start, end)]
+        used = [visit.get("slot") for visit in rivals if await self._is_with(visit, doctors, slot, others)]
         valid = await self.exclude_from(await self._targets(used, "Slot"))
         return bool(self._references(used, "Slot") - set(map(_reference_to, valid)))
+
+    async def _is_with(self, visit: Doc, doctors: set[str], slot: Doc, other_slots: set[str]) -> bool:
+        """Return whether a visit is the doctor's, by its attending doctors or else by its Slots."""
+        attending = _actors(visit, Role.ATTENDING)
+        people = await self._people(attending)
+        if doctors & (people | self._references(attending, "PractitionerRole")):
+            return True
+        is_person = any(doctor.startswith("Practitioner/") for doctor in doctors)
+        assists = doctors & self._references(_actors(visit, Role.SECONDARY), *DOCTOR_TYPES)
+        if people and is_person and not assists:
+            return False
+        used = other_slots & self._references(visit.get("slot"), "Slot")
+        recorded = await self._read_log.schedules_with(used)
+        # The log also has the Schedules in which the doctor only substituted for a while.
+        foreign = {
+            _reference_to(schedule)
+            for schedule in await self._targets([{"reference": name} for __, name in recorded], "Schedule")
+            if doctors.isdisjoint(self._references(schedule.get("actor"), *DOCTOR_TYPES))
+        } - self._references(slot, "Schedule")
+        return bool(used - {name for name, schedule in recorded if schedule in foreign})
+
+    async def _people(self, actors: object) -> set[str]:
+        return self._references([actors, await self._targets(actors, "PractitionerRole")], "Practitioner")
 
     async def _doctors(self, slot: Doc, booking: Doc) -> set[str]:
         """Return the references to the doctor as a Practitioner and in each PractitionerRole."""
         actors = [schedule.get("actor") for schedule in await self._targets(slot, "Schedule")]
         actors.append(booking.get("participant"))
-        people = self._references([actors, await self._targets(actors, "PractitionerRole")], "Practitioner")
+        people = await self._people(actors)
         roles = await self._referrers("PractitionerRole", "practitioner", people)
         return self._references(actors, *DOCTOR_TYPES) | people | set(map(_reference_to, roles))
 
@@ -74,17 +106,18 @@ class RemovedSlots:
         """Return the doctor's Slots in a period that may be removed. No search finds the deleted ones."""
         schedules = self._references(slot, "Schedule")
         schedules |= set(map(_reference_to, await self._referrers("Schedule", "actor", doctors)))
-        listed = await self._referrers("Slot", "schedule", schedules, _between("start", since, end))
-        schedules |= await self._read_log.schedules_of(doctors)
+        hours = _between("start", *whole_hours(since, end))
+        listed = await self._referrers("Slot", "schedule", schedules, hours)
+        schedules |= await self._read_log.schedules_of(doctors, since, end)
         known = await self._read_log.slots_in(schedules, since, end) | set(map(_reference_to, listed))
         return known - set(map(_reference_to, await self.exclude_from(listed)))
 
     async def _targets(self, value: object, type_: str) -> list[Doc]:
         """Return the existing resources of a type that a value refers to."""
         references = self._references(value, type_)
-        ids = {reference.partition("/")[2] for reference in references - self._by_reference.keys()}
+        ids = {reference.partition("/")[2] for reference in references - self._fetched.keys()}
         await self._search(type_, "_id", ids)
-        return [self._by_reference[key] for key in sorted(references & self._by_reference.keys())]
+        return [self._fetched[key] for key in sorted(references & self._fetched.keys())]
 
     async def _referrers(
         self, type_: str, name: str, targets: set[str], conditions: _Conditions = ()
@@ -104,18 +137,24 @@ class RemovedSlots:
         found: list[Doc] = []
         for offset in range(0, len(ordered), MAX_VALUES_PER_URL):
             found += await self._pages(type_, name, ordered[offset : offset + MAX_VALUES_PER_URL], conditions)
-        self._by_reference |= {_reference_to(resource): resource for resource in found}
+        self._fetched |= {_reference_to(resource): resource for resource in found}
         return found
 
     async def _pages(self, type_: str, name: str, values: list[str], conditions: _Conditions) -> list[Doc]:
-        parameters = [(name, ",".join(values)), *conditions, ("_count", str(PAGE_SIZE))]
+        is_latest_only = (type_, name) == ("Schedule", "actor")  # some clinics add a Schedule for each day
+        paging = (
+            {"_sort": "-_lastUpdated", "_count": str(LATEST_SCHEDULES)}
+            if is_latest_only
+            else {"_count": str(PAGE_SIZE)}
+        )
+        parameters = [(name, ",".join(values)), *conditions, *paging.items()]
         link = "?" + urlencode(parameters)
         found: list[Doc] = []
         try:
             for __ in range(MAX_PAGES):
                 page = await self._client.follow(link, f"/{type_}", self._until, UNSUPPORTED)
                 found += page.resources(type_)
-                if page.next is None:
+                if page.next is None or (is_latest_only and len(found) >= LATEST_SCHEDULES):
                     break
                 link = page.next
         except MedmostError as error:
@@ -136,6 +175,18 @@ class RemovedSlots:
 
 def _reference_to(resource: Doc) -> str:
     return f"{resource.get('resourceType')}/{resource.get('id')}"
+
+
+def _actors(visit: Doc, role: Role) -> list[object]:
+    """Return the actors in a role who have not declined. An unreadable role counts as attending."""
+    actors: list[object] = []
+    for participant in objects(visit.get("participant")):
+        stated = Role.ATTENDING
+        with suppress(UnreadableError):
+            stated = role_of(participant)
+        if stated is role and participant.get("status") != "declined":
+            actors.append(participant.get("actor"))
+    return actors
 
 
 def _between(name: str, since: datetime, end: datetime) -> _Conditions:

@@ -69,13 +69,15 @@ class Slots:
         values = {str(value) for entry in typed if (value := member(entry, "identifier", "value"))}
         return values | {f"Schedule/{target.id}" for target in self._targets(references, "Schedule")}
 
-    async def _choose(self, appointment: Doc, schedules: set[str], owner: str, until: float) -> Doc | None:
+    async def _choose(
+        self, appointment: Doc, schedules: set[str], owner: str, fetched: dict[str, Doc], until: float
+    ) -> Doc | None:
         """Return the appointment's Slot as it must be stored, or None if there is no Slot at that time.
 
         `owner` identifies the booking. Raises `Refused` with the meaning `slot_taken` if no Slot is free,
         and without a meaning if the appointment is longer than the free ones.
         """
-        removed = RemovedSlots(self._client, self._log, until)
+        removed = RemovedSlots(self._client, self._log, fetched, until)
         slots = await removed.exclude_from(await self._candidates(appointment, schedules, until))
         if not slots:
             return None
@@ -94,12 +96,14 @@ class Slots:
             raise self._misfit_error()
         raise self._taken_error()
 
-    async def reserve(self, appointment: Doc, owner: str, until: float, *, is_move: bool) -> Doc | None:
+    async def reserve(
+        self, appointment: Doc, owner: str, fetched: dict[str, Doc], until: float, *, is_move: bool
+    ) -> Doc | None:
         """Reserve and return the appointment's Slot, or return None if it needs none."""
-        schedules = await self._schedules(appointment, until)
+        schedules = await self._schedules(appointment, fetched, until)
         if not self._expects_slots and await self._uses_slots(appointment, schedules, until) is False:
             return None
-        if slot := await self._reserve(appointment, schedules, owner, until):
+        if slot := await self._reserve(appointment, schedules, owner, fetched, until):
             self._expects_slots = True
             return slot
         is_required = is_move or not self._has_ended(appointment)
@@ -108,16 +112,20 @@ class Slots:
         self._expects_slots = False
         return None
 
-    async def _reserve(self, appointment: Doc, schedules: set[str], owner: str, until: float) -> Doc | None:
+    async def _reserve(
+        self, appointment: Doc, schedules: set[str], owner: str, fetched: dict[str, Doc], until: float
+    ) -> Doc | None:
         """Store and return the result of `_choose`."""
         for __ in range(MAX_ATTEMPTS):
-            if (slot := await self._choose(appointment, schedules, owner, until)) is None:
+            if (slot := await self._choose(appointment, schedules, owner, fetched, until)) is None:
                 return None
             # Servers ignore an update without changes, so the time makes a retry renew the reservation.
             period = {"start": self._client.server_time.now().isoformat(timespec="seconds")}
             with suppress(Stale):
                 await self._update(_marked(slot, UNCONFIRMED, BOOKING, period=period), until)
+                fetched[f"Slot/{slot['id']}"] = slot
                 return slot
+            fetched.clear()  # staff may be editing the schedule
         raise retry_later_error(self._side, None)
 
     def _has_ended(self, appointment: Doc) -> bool:
@@ -228,7 +236,7 @@ class Slots:
     def _side(self) -> Side:
         return self._client.side
 
-    async def _schedules(self, appointment: Doc, until: float) -> set[str]:
+    async def _schedules(self, appointment: Doc, fetched: dict[str, Doc], until: float) -> set[str]:
         """Return the ID of the appointment's Schedule, or else those of its doctor's Schedules."""
         schedules = {
             target.id for target in self._targets(appointment.get("supportingInformation"), "Schedule")
@@ -236,9 +244,11 @@ class Slots:
         doctors = {target.id for target in self._targets(appointment.get("participant"), "Practitioner")}
         if not schedules and doctors:
             actors = [f"Practitioner/{id_}" for id_ in sorted(doctors)]
+            found = await self._client.search_any("Schedule", "actor", actors, until)
+            fetched.update({f"Schedule/{schedule.get('id')}": schedule for schedule in found})
             schedules = {
                 str(schedule["id"])
-                for schedule in await self._client.search_any("Schedule", "actor", actors, until)
+                for schedule in found
                 if doctors & {target.id for target in self._targets(schedule.get("actor"), "Practitioner")}
             }
         return schedules

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 from datetime import timedelta
+from pathlib import Path
 
 import pytest
 
 from medmost.domain.record import Side
+from medmost.store.records import memberships
 from medmost.systems.clock import MachineClock
 from medmost.systems.contract import Cursor, no_records, reading
 from support.memory.fhir_clinic import (
@@ -21,6 +23,7 @@ from support.memory.fhir_clinic import (
     report,
     slot,
 )
+from support.memory.fhir_offices import offices, place, schedule, slot_of
 
 
 async def poll(clinic: Clinic, cursor: Cursor | None) -> tuple[Cursor | None, list[str], int]:
@@ -78,3 +81,27 @@ async def test_booking_downloads_nothing_about_other_patients(count: int) -> Non
     assert len(clinic.server.requested_urls) <= 25
     assert [record.ref for record in await clinic.system.find("visit", natural=natural)] == [visit.ref]
     assert not [id_ for id_ in clinic.server.found_ids if id_.startswith("other")]
+
+
+async def test_cost_of_a_booking_does_not_grow_with_past_schedules(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    seen: list[str] = []
+    by_members = memberships.by_members
+    monkeypatch.setattr(memberships, "by_members", lambda tx, keys: seen.extend(keys) or by_members(tx, keys))
+    clinic = Clinic(*offices(), slot_of(1, "09:00"), slot_of(1, "09:15"), slot_of(1, "09:30"))
+    clinic.server.page_size = 200
+    key_counts = []
+    async with clinic.synchronized(tmp_path) as app:
+        for count, clock in ((0, "09:00"), (30, "09:15"), (45, "09:30")):
+            clinic.put(*(schedule(1) | {"id": f"day{number}"} for number in range(count)))
+            await app.engine.poll_once()
+            seen.clear()
+            clinic.server.requested_urls.clear()
+            booking = BOOKING | place(1, clock)
+            await clinic.system.find("visit", natural=MAPPINGS["visit"].write(Side.EMIAS, booking, None))
+            await clinic.create("visit", booking, f"mm-{clock}")
+            # The probe for Coverage adds one request each minute.
+            assert sum("/Coverage" not in url for url in clinic.server.requested_urls) == 17
+            key_counts.append(len(seen))
+    assert key_counts[1] == key_counts[2]

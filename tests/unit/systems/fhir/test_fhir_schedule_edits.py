@@ -24,6 +24,7 @@ from support.memory.fhir_offices import (
 from support.memory.fhir_upgrade import verify
 
 DOCTOR = participant("Practitioner/d1")
+COLLEAGUE = participant("Practitioner/d2")
 NEW_SCHEDULE = schedule(1) | {"id": "new", "identifier": [{"system": "urn:medmost:schedule", "value": "s1"}]}
 
 
@@ -215,3 +216,39 @@ async def test_slot_is_reserved_if_the_first_listed_one_is_foreign_or_denied(is_
         server.reject_pages_with("Slot", {"s2-0800"}, 403)
     created = await clinic.create("visit", BOOKING | place(1, "09:00"))
     assert server.records["Appointment"][created.ref]["slot"] == [ref("Slot/s1-0900")]
+
+
+@pytest.mark.parametrize(
+    ("slot_owner", "participants", "busy", "free"),
+    [
+        (2, [COLLEAGUE, participant("Practitioner/d1", "REF")], 2, 1),
+        (2, [participant("Practitioner/d1", "REF")], 2, 1),
+        (2, [COLLEAGUE, DOCTOR | {"status": "declined"}], 2, 1),
+        (1, [COLLEAGUE], 2, 1),
+        (1, [COLLEAGUE, participant("Practitioner/d1", "CON")], 1, 3),
+        (1, [participant("PractitionerRole/vacant")], 1, 2),
+    ],
+)
+async def test_visit_without_its_slot_occupies_only_its_own_doctor(
+    slot_owner: int, participants: list[dict], busy: int, free: int
+) -> None:
+    removed = slot_of(slot_owner, "09:00", "entered-in-error") | {"id": "removed"}
+    earlier = visit(*participants, slot=[ref("Slot/removed")])[-1]
+    clinic = Clinic(*offices(), removed, earlier, slot_of(busy, "09:00"), slot_of(free, "09:00"))
+    await assert_taken(clinic, "09:00", **place(busy, "09:00"))
+    await clinic.create("visit", BOOKING | place(free, "09:00"))
+
+
+@pytest.mark.parametrize("is_deleted", [False, True])
+async def test_visit_follows_the_new_doctor_of_its_schedule(tmp_path: Path, is_deleted: bool) -> None:
+    clinic = Clinic(*offices(), *visit(), slot_of(2, "09:00"), slot_of(3, "09:00"))
+    async with clinic.synchronized(tmp_path) as app:
+        for doctor in ("Practitioner/d3", "Practitioner/d2"):
+            clinic.put(schedule(1, doctor, "Location/r1"))
+            await app.synchronize()
+        clinic.server.remove("Slot", "s1-0900")
+        if is_deleted:
+            clinic.server.remove("Schedule", "s1")
+        await assert_taken(clinic, "09:00", **place(2, "09:00"))
+        if not is_deleted:
+            await clinic.create("visit", BOOKING | place(3, "09:00"))

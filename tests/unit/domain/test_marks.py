@@ -234,12 +234,13 @@ def test_word_with_another_stem_is_not_a_mention(text, phrase):
     ("before", "after", "line"),
     [((), (b"hem",), EXTENDED), ((b"hem",), (), CORRECTED), (None, (b"hem",), None)],
 )
-def test_condition_of_a_specimen_is_a_finding_if_both_versions_state_it(before, after, line):
-    pair = delivered(shown=Shown(findings("a"), conditions=before))
-    statement = Statement(findings("a"), conditions=after)
+@pytest.mark.parametrize("detail", ["conditions", "notes"])
+def test_detail_of_a_specimen_is_a_finding_if_both_versions_state_it(detail, before, after, line):
+    pair = delivered(shown=Shown(findings("a"), **{detail: before}))
+    statement = Statement(findings("a"), **{detail: after})
     correction = corrections.correction_for(pair, result(), statement, AT)
     assert (correction and correction.line) == line
-    assert statement.agrees_with(Statement(findings("a"), conditions=before)) is (line is None)
+    assert statement.agrees_with(Statement(findings("a"), **{detail: before})) is (line is None)
 
 
 def test_only_a_signed_document_keeps_its_wording():

@@ -25,6 +25,15 @@ def test_streak_remembers_a_limited_number_of_pairs():
     assert len(failing(*range(500)).pairs) == routes.MAX_PAIRS
 
 
+def test_success_on_another_route_explains_only_two_bad_records_or_a_rate_limit():
+    two = failing(1).failed(100, "MM-SYS-DOWN", 2, may_be_bad_record=True)
+    three = two.failed(100, "MM-SYS-DOWN", 3, may_be_bad_record=True)
+    assert two.succeeded_elsewhere() == Streak(RESULTS.route, isolated=(1, 2))
+    assert three.succeeded_elsewhere() == three
+    assert failing(1).succeeded_elsewhere() == failing(1)
+    assert not failing(1, 2, 3, code="MM-SYS-LIMIT").succeeded_elsewhere().failures
+
+
 def test_accepted_write_ends_no_incident():
     streak = failing(1).stalled([]).handed_over(1).without({2})
     assert (streak.pairs, bool(streak.cause)) == ((), True)

@@ -233,6 +233,8 @@ class FhirServer:
             return self._matches(resource, "patient", value)
         if name in ("date", "start"):
             return datetime.fromisoformat(resource["start"]) == datetime.fromisoformat(value)
+        if name == "slot":  # like HAPI, find nothing by a deleted Slot
+            values &= {f"Slot/{id_}" for id_ in self.records.get("Slot", {})}
         if name in _REFERENCE_PARAMETERS:
             text = orjson.dumps(resource.get(_REFERENCE_PARAMETERS[name])).decode()
             return not values.isdisjoint(re.findall(r"[A-Z]\w+/[\w.-]+", text))

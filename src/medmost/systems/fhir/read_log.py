@@ -1,4 +1,4 @@
-"""A persistent set of the resource types, Schedules and Slots that this installation has read.
+"""A persistent set of the resource types, Schedules, Slots and visits that this installation has read.
 
 It distinguishes resources that the server has stopped returning from those that it never had.
 """
@@ -50,6 +50,11 @@ class ReadLog:
         joined = await self._join(actors, "week:")
         await self._add_rows({(f"{doctor}|{week}", schedule) for schedule, doctor, week in joined})
 
+    async def doctors_of(self, schedules: Collection[str]) -> set[str]:
+        """Return the current and the former doctors of Schedules."""
+        rows = await self.store.by_owners(schedules) if self.store is not None else set()
+        return {key.removeprefix("actor:") for key, __ in rows if key.startswith("actor:")}
+
     async def schedules_of(self, doctors: Collection[str], since: datetime, end: datetime) -> set[str]:
         """Return the doctors' Schedules that have had Slots in a period, which is extended to whole weeks."""
         weeks = range(_week(since), _week(end) + 1)
@@ -72,6 +77,14 @@ class ReadLog:
         """Return pairs of a Slot and a Schedule to which it has belonged."""
         rows = await self.store.by_owners(slots) if self.store is not None else set()
         return {(slot, key.partition("|")[0]) for key, slot in rows}
+
+    async def add_visits(self, visits: Collection[tuple[str, str]]) -> None:
+        """Record pairs of an Appointment and one of its Slots."""
+        await self._add_rows({(f"visit:{slot}", visit) for visit, slot in visits})
+
+    async def visits_in(self, slots: Collection[str]) -> set[str]:
+        """Return the Appointments that have used any of the Slots."""
+        return await self._owners([f"visit:{slot}" for slot in slots])
 
     async def _join(self, pairs: Collection[tuple[str, str]], prefix: str) -> list[tuple[str, str, str]]:
         """Extend each pair with its Schedule's recorded doctors or weeks. Either can be read first."""

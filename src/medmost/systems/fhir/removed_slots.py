@@ -66,8 +66,13 @@ class RemovedSlots:
         # A visit may name its doctor only through its Slot.
         others = await self._other_slots(slot, doctors, since, end)
         visits += await self._referrers("Appointment", "slot", others, dates)
+        # HAPI finds no visit by a deleted Slot, and other servers reject these searches.
+        recorded = await self._read_log.visits_in(others)
+        visits += await self._targets([{"reference": name} for name in recorded], "Appointment")
         rivals = [visit for visit in visits if is_rival(visit) and _overlaps(visit, start, end)]
         used = [visit.get("slot") for visit in rivals if await self._is_with(visit, doctors, slot, others)]
+        if others and not all(used):  # staff may have marked a removed Slot as busy without referring to it
+            return True
         valid = await self.exclude_from(await self._targets(used, "Slot"))
         return bool(self._references(used, "Slot") - set(map(_reference_to, valid)))
 
@@ -75,11 +80,14 @@ class RemovedSlots:
         """Return whether a visit is the doctor's, by its attending doctors or else by its Slots."""
         attending = _actors(visit, Role.ATTENDING)
         people = await self._people(attending)
-        if doctors & (people | self._references(attending, "PractitionerRole")):
+        named = people | self._references(attending, "PractitionerRole")
+        if doctors & named:
             return True
         is_person = any(doctor.startswith("Practitioner/") for doctor in doctors)
         assists = doctors & self._references(_actors(visit, Role.SECONDARY), *DOCTOR_TYPES)
-        if people and is_person and not assists:
+        is_colleagues = people and is_person and not assists
+        # A substitute takes over a Schedule, and its visits still name the doctor who had it.
+        if is_colleagues and not named & await self._read_log.doctors_of(self._references(slot, "Schedule")):
             return False
         used = other_slots & self._references(visit.get("slot"), "Slot")
         recorded = await self._read_log.schedules_with(used)

@@ -63,6 +63,16 @@ class Slots:
         ]
         await self._log.add_schedules(actors)
 
+    async def record_visits(self, appointments: list[Doc]) -> None:
+        """Record the Slots of the normalized Appointments that have not ended."""
+        visits = [
+            (f"Appointment/{appointment.get('id')}", f"Slot/{slot.id}")
+            for appointment in appointments
+            if not self._has_ended(appointment)
+            for slot in self._targets(appointment.get("slot"), "Slot")
+        ]
+        await self._log.add_visits(visits)
+
     def _schedule_names(self, references: object) -> set[str]:
         """Return the literal references and the business identifiers, which outlast a deleted Schedule."""
         typed = (entry for __, entry in descendants(references) if entry.get("type") == "Schedule")

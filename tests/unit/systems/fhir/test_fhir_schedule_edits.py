@@ -9,9 +9,11 @@ import pytest
 from medmost.domain.errors import Refused, Transient
 from medmost.domain.record import Side
 from medmost.store.controls import safety_stops
+from medmost.systems.fhir.identifiers import SNILS
 from support.memory.app import MemoryEnv
 from support.memory.fhir_clinic import BOOKING, MAPPINGS, Clinic, ref
 from support.memory.fhir_offices import (
+    DOCTORS,
     at,
     offices,
     participant,
@@ -146,6 +148,91 @@ async def test_server_that_rejects_the_search_for_visits_accepts_bookings(status
     clinic.server.before = lambda r: clinic.server.reject(status, "no") if "date=lt" in r.url else None
     await clinic.create("visit", BOOKING | place(1, "09:00"))
     assert clinic.server.written[-1]["slot"] == [ref("Slot/s1-0900")]
+
+
+@pytest.mark.parametrize("participants", [[DOCTOR], []])
+@pytest.mark.parametrize("rejected", ["date=lt", "start=lt", "actor=", "slot="])
+async def test_visit_keeps_its_time_if_the_server_rejects_searches(
+    tmp_path: Path, participants: list[dict], rejected: str
+) -> None:
+    clinic = Clinic(*offices(), *visit(*participants), slot_of(1, "09:15"))
+    async with clinic.synchronized(tmp_path) as app:
+        enter_again(clinic, new_slot("09:00"), new_slot("09:15"))
+        await app.synchronize()
+        clinic.server.before = lambda r: clinic.server.reject(400, "no") if rejected in r.url else None
+        await assert_taken(clinic, "09:00")
+        await clinic.create("visit", BOOKING | place(1, "09:15"))
+
+
+@pytest.mark.parametrize(
+    "actor",
+    [
+        {"actor": {"type": "Practitioner", "identifier": {"system": SNILS, "value": DOCTORS[1]}}},
+        COLLEAGUE | {"type": [{"text": "Медицинская сестра"}]},
+    ],
+)
+async def test_visit_that_no_search_finds_keeps_its_time_until_it_is_canceled(
+    tmp_path: Path, actor: dict
+) -> None:
+    *slots, earlier = visit(actor)
+    clinic = Clinic(*offices(), *slots, earlier)
+    async with clinic.synchronized(tmp_path) as app:
+        await app.database.write(lambda tx: tx.execute("DELETE FROM membership"))  # as after an upgrade
+        for kind in ("schedule", "slot", "visit"):
+            await verify(clinic, app, kind)
+        enter_again(clinic, new_slot("09:00"))
+        await assert_taken(clinic, "09:00")
+        clinic.put(earlier | {"status": "cancelled"})
+        await clinic.create("visit", BOOKING | place(1, "09:00"))
+
+
+async def test_visit_that_names_no_slot_keeps_its_time_only_after_an_edit(tmp_path: Path) -> None:
+    *slots, earlier = visit(DOCTOR, slot=[])
+    colleagues = visit(COLLEAGUE, slot=[], id="b")[-1]
+    clinic = Clinic(*offices(), *slots, earlier, colleagues, slot_of(2, "09:00"))
+    async with clinic.synchronized(tmp_path):
+        clinic.server.remove("Slot", "s1-0900")
+        clinic.put(slot_of(1, "09:00") | {"id": "new"}, slot_of(1, "09:15"))
+        await assert_taken(clinic, "09:00")
+        await clinic.create("visit", BOOKING | place(1, "09:15"), "mm-later")
+        await clinic.create("visit", BOOKING | place(2, "09:00"), "mm-unedited")
+
+
+@pytest.mark.parametrize("is_deleted", [False, True])
+async def test_substitute_inherits_the_visits_of_the_schedule(tmp_path: Path, is_deleted: bool) -> None:
+    clinic = Clinic(*offices(), *visit(DOCTOR))
+    substitute = {"doctor_snils": DOCTORS[2]}
+    async with clinic.synchronized(tmp_path) as app:
+        clinic.put(schedule(1, "Practitioner/d2", "Location/r1"), slot_of(1, "09:00", "entered-in-error"))
+        if is_deleted:
+            clinic.server.remove("Slot", "s1-0900")
+        clinic.put(slot_of(1, "09:00") | {"id": "new"}, slot_of(1, "09:15"))
+        await app.synchronize()
+        await assert_taken(clinic, "09:00", **substitute)
+        await clinic.create("visit", BOOKING | place(1, "09:15") | substitute)
+
+
+async def test_visit_that_was_handed_over_frees_its_recorded_slot(tmp_path: Path) -> None:
+    clinic = Clinic(*offices(), *visit(COLLEAGUE))
+    async with clinic.synchronized(tmp_path):
+        enter_again(clinic, new_slot("09:00"))
+        await clinic.create("visit", BOOKING | place(1, "09:00"))
+
+
+@pytest.mark.parametrize("is_read_between", [False, True])
+async def test_new_schedule_takes_the_identifier_of_one_that_remains(
+    tmp_path: Path, is_read_between: bool
+) -> None:
+    clinic = Clinic(*offices(), *visit(DOCTOR))
+    named = {"identifier": [{"system": "urn:medmost:schedule", "value": "therapy"}]}
+    clinic.put(schedule(1) | named)
+    async with clinic.synchronized(tmp_path) as app:
+        clinic.put(schedule(1) | {"active": False}, slot_of(1, "09:00", "entered-in-error"))
+        if is_read_between:
+            await app.synchronize()
+        clinic.put(NEW_SCHEDULE | named, new_slot("09:15"))
+        await app.synchronize()
+        assert (await app.states("schedule"), shown_slots(app)) == ({"level": 4}, ["Свободно"])
 
 
 async def test_booking_waits_while_the_search_for_visits_fails() -> None:

@@ -126,11 +126,11 @@ BOOKING_ROWS = {
 }
 SETTINGS_ROWS: dict[tuple[str, str], dict[str, float]] = {
     ("Defaults, four workers", "По умолчанию, четыре процесса"): {},
-    ("Higher `in_flight` limits", "Повышенные лимиты `in_flight`"): {
+    ("Eight workers, higher `in_flight` limits", "Восемь процессов, повышенные лимиты `in_flight`"): {
+        "migration_processes": 8,
         "records_in_flight": 1024,
         "requests_in_flight": 128,
     },
-    ("Eight workers", "Восемь процессов"): {"migration_processes": 8},
     ("`keep.journal = 90`", "`keep.journal = 90`"): {"journal_days": 90},
 }
 """The assumptions of deploy/sizing.py that correspond to the settings in city.md."""

@@ -2,6 +2,7 @@
 
 import asyncio
 import gc
+import weakref
 from collections.abc import AsyncIterator
 
 import msgspec
@@ -11,6 +12,7 @@ from contract.system_harness import SystemHarness, change, creation, running
 from medmost.domain.errors import Refused, Stale, Transient
 from medmost.domain.record import Side
 from medmost.systems.contract import Write
+from medmost.systems.http.pacing import Caller, calling_as
 
 BULK = {Side.GOSUSLUGI: "/api/exchange/v1/policies/batch", Side.EMIAS: "/api/v1/policies:batch"}
 
@@ -55,6 +57,27 @@ async def rejection_code(remote: SystemHarness, write: Write) -> str:
     with pytest.raises(Refused) as caught:
         await remote.adapter().write(write)
     return caught.value.said
+
+
+async def test_sent_batch_is_freed_without_garbage_collection(remote: SystemHarness) -> None:
+    policy = await remote.some_policy()
+    system = remote.adapter()
+    callers = []
+
+    async def create(number: int) -> None:
+        caller = Caller()
+        callers.append(weakref.ref(caller))
+        with calling_as(caller):
+            await system.write(creation(remote, policy, number, key=f"c{number}"))
+
+    gc.disable()
+    try:
+        await asyncio.gather(*map(create, (501, 502, 503)))
+        # The connection retains the context of the writer that started the batch.
+        assert [caller() for caller in callers[1:]] == [None, None]
+    finally:
+        gc.enable()
+    assert await remote.calls_to(BULK[remote.side]) == 1
 
 
 async def test_single_write_is_not_sent_in_bulk(remote: SystemHarness) -> None:

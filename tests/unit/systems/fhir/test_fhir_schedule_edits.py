@@ -8,8 +8,11 @@ import pytest
 
 from medmost.domain.errors import Refused, Transient
 from medmost.domain.record import Side
+from medmost.features.documents.dictionaries.fhir_state import StoredMemberships
 from medmost.store.controls import safety_stops
 from medmost.systems.fhir.identifiers import SNILS
+from medmost.systems.fhir.read_log import ReadLog
+from medmost.systems.fhir.removed_slots import LATEST_SCHEDULES
 from support.memory.app import MemoryEnv
 from support.memory.fhir_clinic import BOOKING, MAPPINGS, Clinic, ref
 from support.memory.fhir_offices import (
@@ -339,3 +342,58 @@ async def test_visit_follows_the_new_doctor_of_its_schedule(tmp_path: Path, is_d
         await assert_taken(clinic, "09:00", **place(2, "09:00"))
         if not is_deleted:
             await clinic.create("visit", BOOKING | place(3, "09:00"))
+
+
+async def test_visit_at_the_end_of_a_recorded_week_keeps_its_time(tmp_path: Path) -> None:
+    # The read log's weeks begin on Thursday at 00:00 UTC, which is 10:00 in Vladivostok.
+    start, end = "2030-03-07T09:45:00+10:00", "2030-03-07T10:00:00+10:00"
+    times = {"start": start, "end": end}
+    clinic = Clinic(*offices(), *(resource | times for resource in visit()))
+    async with clinic.synchronized(tmp_path):
+        enter_again(clinic, new_slot("09:00") | times)
+        await assert_taken(clinic, "09:00", starts_at=start, ends_at=end)
+
+
+async def test_schedule_that_is_closed_during_a_reservation_accepts_no_booking() -> None:
+    clinic = Clinic(*offices(), slot_of(1, "09:00"))
+
+    def close_schedule(request) -> None:
+        if request.method == "PUT" and clinic.server.records["Schedule"]["s1"]["active"]:
+            clinic.put(schedule(1) | {"active": False}, slot_of(1, "09:00") | {"comment": "Отпуск"})
+
+    clinic.server.before = close_schedule
+    await assert_taken(clinic, "09:00")
+
+
+async def test_latest_of_many_schedules_is_searched_before_it_is_recorded() -> None:
+    past = (schedule(1) | {"id": f"day{number}"} for number in range(LATEST_SCHEDULES))
+    clinic = Clinic(*offices(), *past, *visit())
+    clinic.put(schedule(1) | {"active": False}, NEW_SCHEDULE, new_slot("09:00"))
+    await assert_taken(clinic, "09:00", schedule_id=None)
+
+
+async def test_visit_keeps_its_time_in_a_schedule_without_a_doctor(tmp_path: Path) -> None:
+    clinic = Clinic(*offices(), schedule(1, "Location/r1"), *visit())
+    async with clinic.synchronized(tmp_path):
+        clinic.server.remove("Slot", "s1-0900")
+        clinic.put(slot_of(1, "09:00") | {"id": "new"})
+        await assert_taken(clinic, "09:00", doctor_snils=None)
+
+
+async def test_substitute_inherits_the_visits_that_name_a_role(tmp_path: Path) -> None:
+    role = {"resourceType": "PractitionerRole", "id": "a", "practitioner": ref("Practitioner/d1")}
+    by_role = schedule(1, "PractitionerRole/a", "Location/r1")
+    clinic = Clinic(*offices(), role, by_role, *visit(participant("PractitionerRole/a")))
+    async with clinic.synchronized(tmp_path):
+        clinic.server.remove("Slot", "s1-0900")
+        clinic.put(schedule(1, "Practitioner/d2", "Location/r1"), slot_of(1, "09:00") | {"id": "new"})
+        await assert_taken(clinic, "09:00", doctor_snils=DOCTORS[2])
+
+
+async def test_only_visits_that_have_not_ended_are_recorded(tmp_path: Path) -> None:
+    past = at("09:15").replace("2030", "2020")
+    ended = visit(clocks=("09:15",), id="b", start=past, end=past)
+    async with Clinic(*offices(), *visit(), *ended).synchronized(tmp_path) as app:
+        log = ReadLog()
+        log.store = StoredMemberships(app.database)
+        assert await log.visits_in(["Slot/s1-0900", "Slot/s1-0915"]) == {"Appointment/a"}

@@ -68,13 +68,28 @@ class RemovedSlots:
         visits += await self._referrers("Appointment", "slot", others, dates)
         # HAPI finds no visit by a deleted Slot, and other servers reject these searches.
         recorded = await self._read_log.visits_in(others)
-        visits += await self._targets([{"reference": name} for name in recorded], "Appointment")
+        visits += await self._targets(_as_references(recorded), "Appointment")
         rivals = [visit for visit in visits if is_rival(visit) and _overlaps(visit, start, end)]
-        used = [visit.get("slot") for visit in rivals if await self._is_with(visit, doctors, slot, others)]
-        if others and not all(used):  # staff may have marked a removed Slot as busy without referring to it
+        own = [visit for visit in rivals if await self._is_with(visit, doctors, slot, others)]
+        # Staff may have marked the removed Slot as busy without referring to it in the visit.
+        has_unreferenced = any(not visit.get("slot") and instant(visit["start"]) == start for visit in own)
+        if has_unreferenced and await self._has_removed_slot(others, start):
             return True
+        used = [visit.get("slot") for visit in own]
         valid = await self.exclude_from(await self._targets(used, "Slot"))
         return bool(self._references(used, "Slot") - set(map(_reference_to, valid)))
+
+    async def _has_removed_slot(self, other_slots: set[str], start: datetime) -> bool:
+        """Return whether one of the Slots is deleted or retracted, and started in the hour of `start`."""
+        schedules = {schedule for __, schedule in await self._read_log.schedules_with(other_slots)}
+        names = other_slots & await self._read_log.slots_in(schedules, start, start)
+        stored = await self._targets(_as_references(names), "Slot")
+        return bool(names - {_reference_to(slot) for slot in stored if slot.get("status") != RETRACTED})
+
+    async def _past_doctors(self, slot: Doc) -> set[str]:
+        """Return the references to everybody who has had a Slot's Schedule, in person or in a role."""
+        actors = await self._read_log.doctors_of(self._references(slot, "Schedule"))
+        return actors | await self._people(_as_references(actors))
 
     async def _is_with(self, visit: Doc, doctors: set[str], slot: Doc, other_slots: set[str]) -> bool:
         """Return whether a visit is the doctor's, by its attending doctors or else by its Slots."""
@@ -87,7 +102,7 @@ class RemovedSlots:
         assists = doctors & self._references(_actors(visit, Role.SECONDARY), *DOCTOR_TYPES)
         is_colleagues = people and is_person and not assists
         # A substitute takes over a Schedule, and its visits still name the doctor who had it.
-        if is_colleagues and not named & await self._read_log.doctors_of(self._references(slot, "Schedule")):
+        if is_colleagues and not named & await self._past_doctors(slot):
             return False
         used = other_slots & self._references(visit.get("slot"), "Slot")
         recorded = await self._read_log.schedules_with(used)
@@ -183,6 +198,10 @@ class RemovedSlots:
 
 def _reference_to(resource: Doc) -> str:
     return f"{resource.get('resourceType')}/{resource.get('id')}"
+
+
+def _as_references(names: set[str]) -> list[Doc]:
+    return [{"reference": name} for name in names]
 
 
 def _actors(visit: Doc, role: Role) -> list[object]:

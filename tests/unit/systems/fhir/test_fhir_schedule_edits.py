@@ -397,3 +397,53 @@ async def test_only_visits_that_have_not_ended_are_recorded(tmp_path: Path) -> N
         log = ReadLog()
         log.store = StoredMemberships(app.database)
         assert await log.visits_in(["Slot/s1-0900", "Slot/s1-0915"]) == {"Appointment/a"}
+
+
+@pytest.mark.parametrize("source", ["write", "read", "read_many", "find"])
+async def test_visit_that_no_list_has_returned_keeps_its_time(tmp_path: Path, source: str) -> None:
+    clinic = Clinic(*offices(), slot_of(1, "09:00"))
+    async with clinic.synchronized(tmp_path) as app:
+        created = await clinic.create("visit", BOOKING | place(1, "09:00"), "mm-first")
+        if source != "write":
+            await app.database.write(lambda tx: tx.execute("DELETE FROM membership"))
+            for kind in ("schedule", "slot"):
+                async for __ in clinic.system.everything(kind):
+                    pass
+            reads = {
+                "read": lambda: clinic.system.read("visit", created.ref),
+                "read_many": lambda: clinic.system.read_many("visit", [created.ref]),
+                "find": lambda: clinic.system.find("visit", origin="mm-first"),
+            }
+            await reads[source]()
+        enter_again(clinic, new_slot("09:00"))
+        clinic.server.written.clear()
+        clinic.server.before = lambda r: clinic.server.reject(400, "no") if "date=lt" in r.url else None
+        await assert_taken(clinic, "09:00")
+
+
+async def test_substitute_inherits_the_visits_of_a_role(tmp_path: Path) -> None:
+    roles = [
+        {"resourceType": "PractitionerRole", "id": id_, "practitioner": ref(f"Practitioner/{id_}")}
+        for id_ in ("d1", "d2")
+    ]
+    clinic = Clinic(*offices(), *roles, schedule(1, "PractitionerRole/d1", "Location/r1"), *visit(DOCTOR))
+    async with clinic.synchronized(tmp_path):
+        clinic.put(schedule(1, "PractitionerRole/d2", "Location/r1"))
+        clinic.put(slot_of(1, "09:00", "entered-in-error"), slot_of(1, "09:00") | {"id": "new"})
+        await assert_taken(clinic, "09:00", doctor_snils=DOCTORS[2])
+
+
+@pytest.mark.parametrize(
+    ("start", "deleted"), [("09:00", "s1-1100"), ("11:15", "s1-0900"), ("11:15", None)], ids=str
+)
+async def test_visit_that_names_no_slot_blocks_no_unedited_slot(
+    tmp_path: Path, start: str, deleted: str | None
+) -> None:
+    stay = visit(DOCTOR, slot=[], start=at(start), end=at("15:00"))[-1]
+    walk_in = [NEW_SCHEDULE | {"identifier": [], "active": False}, new_slot("11:30")]
+    clinic = Clinic(*offices(), stay, *walk_in, *(slot_of(1, clock) for clock in ("09:00", "11:00", "11:15")))
+    async with clinic.synchronized(tmp_path):
+        if deleted:
+            clinic.server.remove("Slot", deleted)
+        await clinic.create("visit", BOOKING | place(1, "11:15"))
+        assert clinic.server.written[-1]["slot"] == [ref("Slot/s1-1115")]

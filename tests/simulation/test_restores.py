@@ -16,10 +16,9 @@ KNOWN_LIMITS = {
     # The restored clinic moves the same patient's other visit into a lost visit's slot. Both are held as
     # duplicates. The lost visit's copy stays, because the patient does have that slot (docs/en/limits.md).
     2: ["not-booked: visits gv13 (метка 13) is booked only at gosuslugi"],
-    # The restored clinic gives a lost visit's ID to another patient, and edits that visit before medmost
-    # reads it. That looks like a re-filed visit, so the lost visit's copy is withdrawn (docs/en/limits.md).
-    13: ["lost: метка 5 is missing from a system"],
-    24: ["lost: метка 17 is missing from a system"],
+    # The restored clinic gives a lost visit's ID to a new visit, and edits that before medmost reads it.
+    # That looks like a change of the lost visit, so its copy is withdrawn (docs/en/limits.md).
+    21: ["lost: метка 2 is missing from a system"],
 }
 
 

@@ -13,6 +13,8 @@ from medmost.store.controls import safety_stops
 from medmost.systems.fhir.identifiers import SNILS
 from medmost.systems.fhir.read_log import ReadLog
 from medmost.systems.fhir.removed_slots import LATEST_SCHEDULES
+from medmost.systems.http.repeats import without_repeats
+from medmost.systems.http.transport import HttpResponse, NoResponse
 from support.memory.app import MemoryEnv
 from support.memory.fhir_clinic import BOOKING, MAPPINGS, Clinic, ref
 from support.memory.fhir_offices import (
@@ -238,12 +240,40 @@ async def test_new_schedule_takes_the_identifier_of_one_that_remains(
         assert (await app.states("schedule"), shown_slots(app)) == ({"level": 4}, ["Свободно"])
 
 
-async def test_booking_waits_while_the_search_for_visits_fails() -> None:
+def fail_search_for_visits(clinic: Clinic, *failures: HttpResponse | NoResponse) -> list:
+    """Fail the next searches for a doctor's visits, and return the list of the failures that remain."""
+    remaining = list(failures)
+
+    def respond(request):
+        failure = remaining.pop(0) if remaining and "date=lt" in request.url else None
+        if isinstance(failure, NoResponse):
+            raise failure
+        return failure
+
+    clinic.server.before = respond
+    return remaining
+
+
+@pytest.mark.parametrize(
+    ("status", "headers", "attempts"),
+    [(500, {}, 3), (503, {"Retry-After": "30"}, 1), (504, {}, 1), (429, {}, 1)],
+)
+async def test_booking_waits_while_the_search_for_visits_fails(status, headers, attempts) -> None:
     clinic = Clinic(*offices(), slot_of(1, "09:00"))
-    clinic.server.before = lambda r: clinic.server.reject(500, "no") if "date=lt" in r.url else None
-    with pytest.raises(Transient):
+    remaining = fail_search_for_visits(clinic, *[clinic.server.respond(status, {}, headers)] * 10)
+    with without_repeats(), pytest.raises(Transient):
         await clinic.create("visit", BOOKING | place(1, "09:00"))
-    assert clinic.server.written == []
+    assert (clinic.server.written, 10 - len(remaining)) == ([], attempts)
+
+
+async def test_booking_outlasts_brief_failures_of_the_search_for_visits() -> None:
+    clinic = Clinic(*offices(), slot_of(1, "09:00"))
+    failures = (NoResponse("connection reset", arrived=True), clinic.server.reject(503, "no"))
+    remaining = fail_search_for_visits(clinic, *failures)
+    with without_repeats():
+        await clinic.create("visit", BOOKING | place(1, "09:00"))
+    assert remaining == []
+    assert [visit["status"] for visit in clinic.server.records["Appointment"].values()] == ["booked"]
 
 
 @pytest.mark.parametrize(

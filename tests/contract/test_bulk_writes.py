@@ -11,6 +11,7 @@ import pytest
 from contract.system_harness import SystemHarness, change, creation, running
 from medmost.domain.errors import Refused, Stale, Transient
 from medmost.domain.record import Side
+from medmost.systems.adapter.bulk import _Batch
 from medmost.systems.contract import Write
 from medmost.systems.http.pacing import Caller, calling_as
 
@@ -75,6 +76,8 @@ async def test_sent_batch_is_freed_without_garbage_collection(remote: SystemHarn
         await asyncio.gather(*map(create, (501, 502, 503)))
         # The connection retains the context of the writer that started the batch.
         assert [caller() for caller in callers[1:]] == [None, None]
+        retained = [batch for batch in gc.get_objects() if type(batch) is _Batch]
+        assert not any(batch.writes or hasattr(batch, "caller") for batch in retained)
     finally:
         gc.enable()
     assert await remote.calls_to(BULK[remote.side]) == 1
@@ -150,7 +153,23 @@ async def test_bulk_failure_after_all_writers_timed_out_logs_no_traceback(remote
     for writer in writers:
         writer.cancel()
     await asyncio.wait([*writers, *batches])
-    del writer, writers, batches
-    await asyncio.sleep(0)
-    gc.collect()
+    batches[0].__del__()  # logs an unretrieved error; the idle connection would postpone this call
     assert (await remote.calls_to(BULK[remote.side]), unhandled) == (1, [])
+
+
+async def test_canceled_batch_logs_no_traceback_and_later_writes_succeed(remote: SystemHarness) -> None:
+    policy = await remote.some_policy()
+    system = remote.adapter()
+    unhandled: list[str] = []
+    asyncio.get_running_loop().set_exception_handler(lambda _, context: unhandled.append(context["message"]))
+    writers = [
+        asyncio.create_task(system.write(creation(remote, policy, number, key=f"c{number}")))
+        for number in (501, 502)
+    ]
+    while not (batches := [task for task in asyncio.all_tasks() if "BulkWrites._send" in repr(task)]):
+        await asyncio.sleep(0)
+    await asyncio.sleep(0)
+    batches[0].cancel()
+    await asyncio.wait([*writers, *batches])
+    await system.write(creation(remote, policy, 503, key="c503"))
+    assert (batches[0].cancelled(), unhandled) == (True, [])

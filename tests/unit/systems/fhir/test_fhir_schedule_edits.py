@@ -256,7 +256,7 @@ def fail_search_for_visits(clinic: Clinic, *failures: HttpResponse | NoResponse)
 
 @pytest.mark.parametrize(
     ("status", "headers", "attempts"),
-    [(500, {}, 3), (503, {"Retry-After": "30"}, 1), (504, {}, 1), (429, {}, 1)],
+    [(500, {}, 3), (503, {"Retry-After": "30"}, 1), (504, {}, 1), (429, {}, 1), (200, {}, 1)],
 )
 async def test_booking_waits_while_the_search_for_visits_fails(status, headers, attempts) -> None:
     clinic = Clinic(*offices(), slot_of(1, "09:00"))
@@ -477,3 +477,35 @@ async def test_visit_that_names_no_slot_blocks_no_unedited_slot(
             clinic.server.remove("Slot", deleted)
         await clinic.create("visit", BOOKING | place(1, "11:15"))
         assert clinic.server.written[-1]["slot"] == [ref("Slot/s1-1115")]
+
+
+async def test_visit_that_names_no_slot_keeps_the_time_of_a_retracted_slot(tmp_path: Path) -> None:
+    clinic = Clinic(*offices(), *visit(DOCTOR, slot=[]))
+    async with clinic.synchronized(tmp_path):
+        clinic.put(slot_of(1, "09:00", "entered-in-error"), slot_of(1, "09:00") | {"id": "new"})
+        await assert_taken(clinic, "09:00")
+
+
+@pytest.mark.parametrize(
+    "other",
+    [
+        visit(COLLEAGUE, participant("Practitioner/d1", "REF"), slot=[])[-1],
+        visit(DOCTOR, slot=[ref("Slot/new-s1-0900")])[-1],
+    ],
+    ids=["referred", "parallel"],
+)
+async def test_referred_or_parallel_visit_blocks_no_reentered_slot(tmp_path: Path, other: dict) -> None:
+    parallel = [NEW_SCHEDULE | {"identifier": []}, new_slot("09:00", "busy")]
+    clinic = Clinic(*offices(), *parallel, slot_of(1, "09:00"), other)
+    async with clinic.synchronized(tmp_path):
+        clinic.server.remove("Slot", "s1-0900")
+        clinic.put(slot_of(1, "09:00") | {"id": "again"})
+        await clinic.create("visit", BOOKING | place(1, "09:00"))
+        assert clinic.server.written[-1]["slot"] == [ref("Slot/again")]
+
+
+async def test_deleted_visit_is_read_as_gone() -> None:
+    *slots, deleted = visit(DOCTOR)
+    clinic = Clinic(*offices(), *slots, deleted)
+    clinic.server.remove("Appointment", deleted["id"])
+    assert (await clinic.record("visit", deleted["id"])).gone

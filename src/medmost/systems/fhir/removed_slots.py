@@ -75,7 +75,7 @@ class RemovedSlots:
         rivals = [visit for visit in visits if is_rival(visit) and _overlaps(visit, start, end)]
         own = [visit for visit in rivals if await self._is_with(visit, doctors, slot, others)]
         # Staff may have marked the removed Slot as busy without referring to it in the visit.
-        has_unreferenced = any(not visit.get("slot") and instant(visit["start"]) == start for visit in own)
+        has_unreferenced = any(not visit.get("slot") for visit in own)
         if has_unreferenced and await self._has_removed_slot(others, start):
             return True
         used = [visit.get("slot") for visit in own]
@@ -83,9 +83,9 @@ class RemovedSlots:
         return bool(self._references(used, "Slot") - set(map(_reference_to, valid)))
 
     async def _has_removed_slot(self, other_slots: set[str], start: datetime) -> bool:
-        """Return whether one of the Slots is deleted or retracted, and started in the hour of `start`."""
+        """Return whether one of the Slots is deleted or retracted, and began at `start`."""
         schedules = {schedule for __, schedule in await self._read_log.schedules_with(other_slots)}
-        names = other_slots & await self._read_log.slots_in(schedules, start, start)
+        names = other_slots & await self._read_log.slots_at(schedules, start)
         stored = await self._targets(_as_references(names), "Slot")
         return bool(names - {_reference_to(slot) for slot in stored if slot.get("status") != RETRACTED})
 

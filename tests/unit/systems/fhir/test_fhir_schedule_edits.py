@@ -464,7 +464,9 @@ async def test_substitute_inherits_the_visits_of_a_role(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(
-    ("start", "deleted"), [("09:00", "s1-1100"), ("11:15", "s1-0900"), ("11:15", None)], ids=str
+    ("start", "deleted"),
+    [("09:00", "s1-1100"), ("11:15", "s1-1100"), ("11:15", "s1-0900"), ("11:15", None)],
+    ids=str,
 )
 async def test_visit_that_names_no_slot_blocks_no_unedited_slot(
     tmp_path: Path, start: str, deleted: str | None
@@ -477,6 +479,19 @@ async def test_visit_that_names_no_slot_blocks_no_unedited_slot(
             clinic.server.remove("Slot", deleted)
         await clinic.create("visit", BOOKING | place(1, "11:15"))
         assert clinic.server.written[-1]["slot"] == [ref("Slot/s1-1115")]
+
+
+async def test_long_visit_that_names_no_slot_keeps_each_reentered_slot(tmp_path: Path) -> None:
+    clocks = ("09:00", "09:15", "09:30")
+    clinic = Clinic(*offices(), *visit(DOCTOR, slot=[], clocks=clocks[:2]), slot_of(1, "09:30"))
+    async with clinic.synchronized(tmp_path):
+        for clock in clocks:
+            clinic.server.remove("Slot", slot_of(1, clock)["id"])
+            clinic.put(slot_of(1, clock) | {"id": f"new-{clock[3:]}"})
+        await assert_taken(clinic, "09:00")
+        await assert_taken(clinic, "09:15")
+        await clinic.create("visit", BOOKING | place(1, "09:30"))
+        assert clinic.server.written[-1]["slot"] == [ref("Slot/new-30")]
 
 
 async def test_visit_that_names_no_slot_keeps_the_time_of_a_retracted_slot(tmp_path: Path) -> None:

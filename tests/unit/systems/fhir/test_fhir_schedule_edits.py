@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from datetime import UTC, datetime
 from pathlib import Path
 
 import pytest
@@ -487,7 +488,8 @@ async def test_long_visit_that_names_no_slot_keeps_each_reentered_slot(tmp_path:
     async with clinic.synchronized(tmp_path):
         for clock in clocks:
             clinic.server.remove("Slot", slot_of(1, clock)["id"])
-            clinic.put(slot_of(1, clock) | {"id": f"new-{clock[3:]}"})
+            start_in_utc = datetime.fromisoformat(at(clock)).astimezone(UTC).isoformat()
+            clinic.put(slot_of(1, clock) | {"id": f"new-{clock[3:]}", "start": start_in_utc})
         await assert_taken(clinic, "09:00")
         await assert_taken(clinic, "09:15")
         await clinic.create("visit", BOOKING | place(1, "09:30"))

@@ -5,25 +5,23 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from datetime import UTC, datetime, timedelta
-from functools import partial
 from urllib.parse import urlencode
 
 import structlog
 
-from medmost.domain.errors import MedmostError, Transient
+from medmost.domain.errors import MedmostError
 from medmost.domain.record import Doc
-from medmost.systems.error_mapping import TimedOut, may_be_rejection
-from medmost.systems.fhir.bundles import Bundle
+from medmost.systems.error_mapping import may_be_rejection
 from medmost.systems.fhir.client import UNSUPPORTED, FhirClient
 from medmost.systems.fhir.datatypes import UnreadableError, descendants, instant
 from medmost.systems.fhir.graph import parse_reference
 from medmost.systems.fhir.normalize.owners import objects
 from medmost.systems.fhir.normalize.visit_roles import Role, role_of
 from medmost.systems.fhir.read_log import ReadLog, whole_hours
+from medmost.systems.http.repeats import immediate_repeats
 
 log = structlog.get_logger()
 MAX_VISIT = timedelta(hours=8)
-MAX_ATTEMPTS = 3
 MAX_PAGES = 3
 PAGE_SIZE = 100
 MAX_VALUES_PER_URL = 40
@@ -178,7 +176,9 @@ class RemovedSlots:
         found: list[Doc] = []
         try:
             for __ in range(MAX_PAGES):
-                page = await self._page(type_, link)
+                # Otherwise, these searches would fail more bookings on an unreliable server.
+                with immediate_repeats():
+                    page = await self._client.follow(link, f"/{type_}", self._until, UNSUPPORTED)
                 found += page.resources(type_)
                 if page.next is None or (is_latest_only and len(found) >= LATEST_SCHEDULES):
                     break
@@ -193,27 +193,10 @@ class RemovedSlots:
             )
         return found
 
-    async def _page(self, type_: str, link: str) -> Bundle:
-        """Return a page. Retry a brief failure even if a citizen is waiting, so that the booking succeeds."""
-        request = partial(self._client.follow, link, f"/{type_}", self._until, UNSUPPORTED)
-        for __ in range(MAX_ATTEMPTS - 1):
-            try:
-                return await request()
-            except Transient as error:
-                if not _may_retry_at_once(error):
-                    raise
-        return await request()
-
     def _references(self, value: object, *types: str) -> set[str]:
         literals = (str(entry.get("reference")) for __, entry in descendants(value))
         targets = (parse_reference(literal, self._client.bases) for literal in literals)
         return {f"{target.type}/{target.id}" for target in targets if target and target.type in types}
-
-
-def _may_retry_at_once(error: Transient) -> bool:
-    """Return whether the server or the connection failed without a timeout or a requested delay."""
-    has_failed = error.code in ("MM-SYS-DOWN", "MM-SYS-LOST")
-    return has_failed and not isinstance(error, TimedOut) and not error.retry_after
 
 
 def _reference_to(resource: Doc) -> str:

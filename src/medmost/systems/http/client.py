@@ -180,8 +180,8 @@ class HttpClient:
     async def call(self, call: Call) -> SystemResponse:
         """Send a request and return the response if its status is in `call.ok`.
 
-        If a user is waiting, the request is sent once and ends by `call.until`. A background request is
-        repeated as `repeats` decides, and each attempt has a full timeout from the moment it is sent.
+        If a user is waiting, the request ends by `call.until`, and only `immediate_repeats` sends it again. A
+        background request is repeated as `repeats` decides, and each attempt has a full timeout.
 
         Raises:
             Transient, Stale, Refused, Fatal: The error of the last attempt.
@@ -208,7 +208,7 @@ class HttpClient:
         caller = current_caller()
         await caller.renew_lease()
         caller.has_timed_out |= attempts.failure is Failure.TIMEOUT
-        is_throttled = attempts.failure not in (Failure.BRIEF, Failure.TIMEOUT)
+        is_throttled = attempts.failure not in (Failure.BRIEF, Failure.TIMEOUT, Failure.OTHER)
         if not is_throttled:
             report_error()
         with caller.waiting() if is_throttled else nullcontext():

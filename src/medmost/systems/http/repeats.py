@@ -13,6 +13,7 @@ from typing import Final, Literal
 
 from medmost.domain.errors import Transient
 from medmost.domain.traffic.throttle import OVERLOAD_SECONDS
+from medmost.systems.error_mapping import TimedOut
 from medmost.systems.http.calls import Call
 from medmost.systems.http.context_vars import set_temporarily
 from medmost.systems.http.limits import PURPOSE, TASK_DEADLINE, is_quick_read
@@ -24,6 +25,7 @@ MAX_FAILURES = 7
 """The attempts after errors that load does not explain. Their delays add up to three seconds."""
 MAX_TIMEOUTS: Final = 2
 """A delivery would lose its other lookups, so it gives up only if nothing was served for so many timeouts."""
+MAX_IMMEDIATE_REPEATS: Final = 2
 MAX_REJECTIONS = 24
 MAX_WAIT_SECONDS = 150.0
 """The longest total delay of one request. It outlasts two windows of a per-minute rate limit."""
@@ -33,6 +35,7 @@ MAX_OUTAGE_WAIT_SECONDS: Final = 4.0
 """The same if the system may be down, so that `Retry-After` does not delay the report of an outage."""
 MAX_REMEMBERED: Final = 10_000
 _WAITING: ContextVar[Literal["user", "webhook"] | None] = ContextVar("waiting", default=None)
+_IS_IMMEDIATE: ContextVar[bool] = ContextVar("is_immediate", default=False)
 _ON_ERROR: ContextVar[Callable[[], None]] = ContextVar("on_error", default=lambda: None)
 
 
@@ -49,6 +52,11 @@ def report_error() -> None:
 def without_repeats(waiting: Literal["user", "webhook"] = "user") -> AbstractContextManager[None]:
     """Send the block's requests once and within their original deadline, because their caller is waiting."""
     return set_temporarily(_WAITING, waiting)
+
+
+def immediate_repeats() -> AbstractContextManager[None]:
+    """Repeat the block's reads after a server error even if a user is waiting, but without a delay."""
+    return set_temporarily(_IS_IMMEDIATE, True)
 
 
 def is_awaited(call: Call) -> bool:
@@ -77,7 +85,7 @@ _RATE_LIMITED: Final = (Failure.RATE_LIMITED, Failure.PAUSED)
 
 @dataclass
 class Attempts:
-    """The attempts at one request. `timeout_seconds` is None if the request must not be repeated."""
+    """The attempts at one request. `timeout_seconds` is None if the request cannot wait for a repeat."""
 
     started_at: float
     timeout_seconds: float | None
@@ -88,6 +96,7 @@ class Attempts:
     errors: int = 0
     timeouts: int = 0
     rejections: int = 0
+    immediate_repeats: int = 0
     delivery_responses: int = 0  # the system's count at the last attempt
     waited_seconds: float = 0.0
 
@@ -121,7 +130,7 @@ class Repeats:
         """
         failure = attempts.failure
         if attempts.timeout_seconds is None or not _is_repeatable(call, failure):
-            return None
+            return _immediate_delay(call, attempts, error)
         is_delivery = current_caller().delivery is not None
         is_hanging = failure is Failure.TIMEOUT and now - served_at >= MAX_TIMEOUTS * attempts.timeout_seconds
         if is_delivery and is_hanging:  # it must free its slot
@@ -195,6 +204,18 @@ def _is_repeatable(call: Call, failure: Failure) -> bool:
     if failure is Failure.OWN_LIMIT:
         return not is_delivery
     return failure is not Failure.OTHER
+
+
+def _immediate_delay(call: Call, attempts: Attempts, error: Transient) -> float | None:
+    """Count a repeat and return 0 if `immediate_repeats` applies to a failure. Otherwise, return None."""
+    is_enabled = _IS_IMMEDIATE.get() and call.operation not in ("write", "auth")
+    has_failed = error.code in ("MM-SYS-DOWN", "MM-SYS-LOST")
+    is_brief = has_failed and not isinstance(error, TimedOut) and not error.retry_after
+    if not (is_enabled and is_brief) or attempts.immediate_repeats == MAX_IMMEDIATE_REPEATS:
+        return None
+    attempts.immediate_repeats += 1
+    attempts.is_repeat = True
+    return 0.0
 
 
 def _backoff(attempts: Attempts, *, is_error: bool) -> float:

@@ -9,6 +9,7 @@ import pytest
 
 from medmost.domain.errors import Refused, Transient
 from medmost.domain.record import Side
+from medmost.domain.traffic.rate_limits import Breaker
 from medmost.features.documents.dictionaries.fhir_state import StoredMemberships
 from medmost.store.controls import safety_stops
 from medmost.systems.fhir.identifiers import SNILS
@@ -265,6 +266,17 @@ async def test_booking_waits_while_the_search_for_visits_fails(status, headers, 
     with without_repeats(), pytest.raises(Transient):
         await clinic.create("visit", BOOKING | place(1, "09:00"))
     assert (clinic.server.written, 10 - len(remaining)) == ([], attempts)
+
+
+@pytest.mark.parametrize("status", [500, 502])
+async def test_repeated_search_is_one_failure_for_the_circuit_breaker(monkeypatch, status: int) -> None:
+    results = []
+    monkeypatch.setattr(Breaker, "record", lambda _breaker, ok, _now: results.append(ok))
+    clinic = Clinic(*offices(), slot_of(1, "09:00"))
+    remaining = fail_search_for_visits(clinic, *[clinic.server.reject(status, "no")] * 3)
+    with without_repeats(), pytest.raises(Transient):
+        await clinic.create("visit", BOOKING | place(1, "09:00"))
+    assert (remaining, results.count(False)) == ([], 1)
 
 
 async def test_booking_outlasts_brief_failures_of_the_search_for_visits() -> None:

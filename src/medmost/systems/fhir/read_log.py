@@ -6,7 +6,7 @@ It distinguishes resources that the server has stopped returning from those that
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Collection
+from collections.abc import Collection, Mapping
 from datetime import UTC, datetime
 from typing import Protocol
 
@@ -17,6 +17,8 @@ class RowStore(Protocol):
     """The part of `membership.MembershipStore` that the log uses."""
 
     async def add(self, inclusions: Collection[tuple[str, str]]) -> object: ...
+
+    async def remove_members(self, keys: Collection[str]) -> None: ...
 
     async def by_members(self, keys: Collection[str]) -> set[tuple[str, str]]: ...
 
@@ -64,7 +66,6 @@ class ReadLog:
         """Record each Slot with its Schedule and its start."""
         weeks = {(schedule, str(_week(start))) for __, schedule, start in slots}
         rows = {(f"{schedule}|{_hour(start)}", slot) for slot, schedule, start in slots}
-        rows |= {(_start_key(schedule, start), slot) for slot, schedule, start in slots}
         await self._add_rows(rows | {(f"week:{week}", schedule) for schedule, week in weeks})
         joined = await self._join(weeks, "actor:")
         await self._add_rows({(f"{doctor}|{week}", schedule) for schedule, week, doctor in joined})
@@ -74,8 +75,18 @@ class ReadLog:
         hours = range(_hour(since), _hour(end) + 1)
         return await self._owners([f"{schedule}|{hour}" for schedule in schedules for hour in hours])
 
-    async def slots_at(self, schedules: Collection[str], start: datetime) -> set[str]:
-        return await self._owners([_start_key(schedule, start) for schedule in schedules])
+    async def set_busy(self, slots: Mapping[tuple[str, datetime], bool]) -> None:
+        """Record whether each Slot, which is given with its start, is busy."""
+        keys = {_busy_key(slot, start): is_busy for (slot, start), is_busy in slots.items()}
+        await self._add([key for key, is_busy in keys.items() if is_busy])
+        freed = await self._owners([key for key, is_busy in keys.items() if not is_busy])
+        if self.store is not None:
+            await self.store.remove_members(freed)
+
+    async def busy_at(self, slots: Collection[str], start: datetime) -> set[str]:
+        """Return those of the Slots that begin at `start` and were last recorded as busy."""
+        by_key = {_busy_key(slot, start): slot for slot in slots}
+        return {by_key[key] for key in await self._owners(list(by_key))}
 
     async def schedules_with(self, slots: Collection[str]) -> set[tuple[str, str]]:
         """Return pairs of a Slot and a Schedule to which it has belonged."""
@@ -120,8 +131,8 @@ def whole_hours(since: datetime, end: datetime) -> tuple[datetime, datetime]:
     return first, last
 
 
-def _start_key(schedule: str, start: datetime) -> str:
-    return f"{schedule}|at:{int(start.timestamp())}"
+def _busy_key(slot: str, start: datetime) -> str:
+    return f"busy:{slot}|{int(start.timestamp())}"
 
 
 def _hour(moment: datetime) -> int:

@@ -74,16 +74,15 @@ class RemovedSlots:
         own = [visit for visit in rivals if await self._is_with(visit, doctors, slot, others)]
         # Staff may have marked the removed Slot as busy without referring to it in the visit.
         has_unreferenced = any(not visit.get("slot") for visit in own)
-        if has_unreferenced and await self._has_removed_slot(others, start):
+        if has_unreferenced and await self._has_removed_busy_slot(others, start):
             return True
         used = [visit.get("slot") for visit in own]
         valid = await self.exclude_from(await self._targets(used, "Slot"))
         return bool(self._references(used, "Slot") - set(map(_reference_to, valid)))
 
-    async def _has_removed_slot(self, other_slots: set[str], start: datetime) -> bool:
-        """Return whether one of the Slots is deleted or retracted, and began at `start`."""
-        schedules = {schedule for __, schedule in await self._read_log.schedules_with(other_slots)}
-        names = other_slots & await self._read_log.slots_at(schedules, start)
+    async def _has_removed_busy_slot(self, other_slots: set[str], start: datetime) -> bool:
+        """Return whether one of the Slots began at `start`, and was deleted or retracted while busy."""
+        names = await self._read_log.busy_at(other_slots, start)
         stored = await self._targets(_as_references(names), "Slot")
         return bool(names - {_reference_to(slot) for slot in stored if slot.get("status") != RETRACTED})
 

@@ -46,7 +46,7 @@ class Slots:
         self._expects_slots = True  # as in the last booking; decides only which search is sent first
 
     async def record(self, resources: list[Doc]) -> None:
-        """Record the Schedules of normalized Slots and the doctors of normalized Schedules."""
+        """Record the Schedules and statuses of normalized Slots, and the doctors of normalized Schedules."""
         await self._log.add_slots_of(self._schedule_names([slot.get("schedule") for slot in resources]))
         slots = [
             (f"Slot/{slot.get('id')}", f"Schedule/{schedule.id}", start)
@@ -55,6 +55,13 @@ class Slots:
             if (start := instant(slot.get("start")))
         ]
         await self._log.add_slots(slots)
+        # The visit of a reservation always refers to its Slot, so only staff's Slots are needed.
+        marked_by_staff = {
+            (f"Slot/{slot.get('id')}", start): slot.get("status") == "busy" and not _mark(slot, RESERVATION)
+            for slot in resources
+            if (start := instant(slot.get("start")))
+        }
+        await self._log.set_busy(marked_by_staff)
         actors = [
             (f"Schedule/{schedule.get('id')}", f"{type_}/{doctor.id}")
             for schedule in resources

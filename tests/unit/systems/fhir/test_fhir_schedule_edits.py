@@ -486,12 +486,45 @@ async def test_visit_that_names_no_slot_blocks_no_unedited_slot(
 ) -> None:
     stay = visit(DOCTOR, slot=[], start=at(start), end=at("15:00"))[-1]
     walk_in = [NEW_SCHEDULE | {"identifier": [], "active": False}, new_slot("11:30")]
-    clinic = Clinic(*offices(), stay, *walk_in, *(slot_of(1, clock) for clock in ("09:00", "11:00", "11:15")))
+    earlier = (slot_of(1, clock, "busy") for clock in ("09:00", "11:00"))
+    clinic = Clinic(*offices(), stay, *walk_in, *earlier, slot_of(1, "11:15"))
     async with clinic.synchronized(tmp_path):
         if deleted:
             clinic.server.remove("Slot", deleted)
         await clinic.create("visit", BOOKING | place(1, "11:15"))
         assert clinic.server.written[-1]["slot"] == [ref("Slot/s1-1115")]
+
+
+@pytest.mark.parametrize("is_deleted", [False, True])
+async def test_stay_blocks_only_the_slots_that_staff_had_left_busy(tmp_path: Path, is_deleted: bool) -> None:
+    clocks = ("09:00", "09:15", "09:30", "09:45")
+    stay = visit(DOCTOR, slot=[], start=at("08:00"), end=at("15:00"))[-1]
+    clinic = Clinic(*offices(), stay, *(slot_of(1, clock) for clock in clocks))
+    clinic.put(slot_of(1, "09:15", "busy"))
+    async with clinic.synchronized(tmp_path) as app:
+        clinic.put(slot_of(1, "09:15"), slot_of(1, "09:45", "busy"))
+        canceled = await clinic.create("visit", BOOKING | place(1, "09:30"), "mm-canceled")
+        await app.synchronize()
+        for clock in clocks:
+            clinic.put(slot_of(1, clock, "entered-in-error"), slot_of(1, clock) | {"id": f"new-{clock[3:]}"})
+            if is_deleted:
+                clinic.server.remove("Slot", slot_of(1, clock)["id"])
+        clinic.put(clinic.server.records["Appointment"][canceled.ref] | {"status": "cancelled"})
+        await app.synchronize()
+        clinic.server.written.clear()
+        await assert_taken(clinic, "09:45")
+        for clock in clocks[:3]:
+            await clinic.create("visit", BOOKING | place(1, clock), f"mm-{clock}")
+            assert clinic.server.written[-1]["slot"] == [ref(f"Slot/new-{clock[3:]}")]
+
+
+async def test_busy_slot_that_no_list_has_returned_keeps_its_time(tmp_path: Path) -> None:
+    clinic = Clinic(*offices())
+    async with clinic.synchronized(tmp_path):
+        clinic.put(*visit(DOCTOR, slot=[]))
+        await clinic.system.read("slot", "s1-0900")
+        enter_again(clinic, new_slot("09:00"))
+        await assert_taken(clinic, "09:00")
 
 
 async def test_long_visit_that_names_no_slot_keeps_each_reentered_slot(tmp_path: Path) -> None:
@@ -525,7 +558,7 @@ async def test_visit_that_names_no_slot_keeps_the_time_of_a_retracted_slot(tmp_p
 )
 async def test_referred_or_parallel_visit_blocks_no_reentered_slot(tmp_path: Path, other: dict) -> None:
     parallel = [NEW_SCHEDULE | {"identifier": []}, new_slot("09:00", "busy")]
-    clinic = Clinic(*offices(), *parallel, slot_of(1, "09:00"), other)
+    clinic = Clinic(*offices(), *parallel, slot_of(1, "09:00", "busy"), other)
     async with clinic.synchronized(tmp_path):
         clinic.server.remove("Slot", "s1-0900")
         clinic.put(slot_of(1, "09:00") | {"id": "again"})

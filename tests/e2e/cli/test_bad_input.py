@@ -231,7 +231,8 @@ async def test_invalid_records_do_not_block_page(env: Environment, system: str) 
         pair = await env.get_pair(number)
         assert (pair["state"], pair["sides"][system]["problems"]) == ("invalid", [problem])
         assert len(value or "") < 2 or value not in str(pair) + env.running.logged()
-    assert await env.count(counter, initial_count) >= initial_count + 3
+    # The next refresh may add only a record of the initial synchronization.
+    assert await env.count(counter, initial_count + 2) >= initial_count + 3
 
     env.proxies[system].reset()
     repaired = [await env.change(system, refs[system]) for _, refs in invalid]

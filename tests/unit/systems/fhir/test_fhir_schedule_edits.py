@@ -571,3 +571,38 @@ async def test_deleted_visit_is_read_as_gone() -> None:
     clinic = Clinic(*offices(), *slots, deleted)
     clinic.server.remove("Appointment", deleted["id"])
     assert (await clinic.record("visit", deleted["id"])).gone
+
+
+async def test_busy_slot_from_a_batch_read_keeps_its_time(tmp_path: Path) -> None:
+    clinic = Clinic(*offices())
+    async with clinic.synchronized(tmp_path):
+        clinic.put(*visit(DOCTOR, slot=[]))
+        await clinic.system.read_many("slot", ["s1-0900"])
+        enter_again(clinic, new_slot("09:00"))
+        await assert_taken(clinic, "09:00")
+
+
+async def test_stay_does_not_block_a_reopened_slot(tmp_path: Path) -> None:
+    stay = visit(DOCTOR, slot=[], start=at("08:00"), end=at("15:00"))[-1]
+    clinic = Clinic(*offices(), stay, slot_of(1, "09:00", "busy-unavailable"))
+    async with clinic.synchronized(tmp_path):
+        enter_again(clinic, new_slot("09:00"))
+        await clinic.create("visit", BOOKING | place(1, "09:00"))
+        assert clinic.server.written[-1]["slot"] == [ref("Slot/new-s1-0900")]
+
+
+async def test_other_searches_are_sent_once_while_a_citizen_waits() -> None:
+    clinic = Clinic(*offices(), slot_of(1, "09:00"))
+    failures = [clinic.server.reject(502, "no")]
+    clinic.server.before = lambda r: failures.pop() if failures and "/Patient" in r.url else None
+    with without_repeats(), pytest.raises(Transient):
+        await clinic.create("visit", BOOKING | place(1, "09:00"))
+
+
+async def test_repeat_after_status_500_is_reported_as_an_error(monkeypatch) -> None:
+    errors = []
+    monkeypatch.setattr("medmost.systems.http.client.report_error", lambda: errors.append(1))
+    clinic = Clinic(*offices(), slot_of(1, "09:00"))
+    fail_search_for_visits(clinic, clinic.server.reject(500, "no"))
+    await clinic.create("visit", BOOKING | place(1, "09:00"))
+    assert errors == [1]

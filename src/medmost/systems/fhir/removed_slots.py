@@ -22,6 +22,8 @@ from medmost.systems.http.repeats import immediate_repeats
 
 log = structlog.get_logger()
 MAX_VISIT = timedelta(hours=8)
+MAX_CONSULTATION = timedelta(hours=1)
+"""A longer visit may be a stay, during which the doctor sees other patients."""
 MAX_PAGES = 3
 PAGE_SIZE = 100
 MAX_VALUES_PER_URL = 40
@@ -73,16 +75,24 @@ class RemovedSlots:
         rivals = [visit for visit in visits if is_rival(visit) and _overlaps(visit, start, end)]
         own = [visit for visit in rivals if await self._is_with(visit, doctors, slot, others)]
         # Staff may have marked the removed Slot as busy without referring to it in the visit.
-        has_unreferenced = any(not visit.get("slot") for visit in own)
-        if has_unreferenced and await self._has_removed_busy_slot(others, start):
+        unreferenced = [visit for visit in own if not visit.get("slot")]
+        if unreferenced and await self._has_removed_slot(unreferenced, others, start):
             return True
         used = [visit.get("slot") for visit in own]
         valid = await self.exclude_from(await self._targets(used, "Slot"))
         return bool(self._references(used, "Slot") - set(map(_reference_to, valid)))
 
-    async def _has_removed_busy_slot(self, other_slots: set[str], start: datetime) -> bool:
-        """Return whether one of the Slots began at `start`, and was deleted or retracted while busy."""
-        names = await self._read_log.busy_at(other_slots, start)
+    async def _has_removed_slot(self, visits: list[Doc], other_slots: set[str], start: datetime) -> bool:
+        """Return whether visits that name no Slot may have used one at `start` that is deleted or retracted.
+
+        For a stay, that Slot must have been busy. For a consultation, any Slot of the same hour counts,
+        because staff can close a Slot before they delete it.
+        """
+        if all(map(_may_be_stay, visits)):
+            names = await self._read_log.busy_at(other_slots, start)
+        else:
+            schedules = {schedule for __, schedule in await self._read_log.schedules_with(other_slots)}
+            names = other_slots & await self._read_log.slots_in(schedules, start, start)
         stored = await self._targets(_as_references(names), "Slot")
         return bool(names - {_reference_to(slot) for slot in stored if slot.get("status") != RETRACTED})
 
@@ -224,6 +234,12 @@ def _between(name: str, since: datetime, end: datetime) -> _Conditions:
 
 def _utc(moment: datetime) -> str:
     return f"{moment.astimezone(UTC):%Y-%m-%dT%H:%M:%SZ}"
+
+
+def _may_be_stay(visit: Doc) -> bool:
+    start = instant(visit.get("start"))
+    end = instant(visit.get("end"))
+    return start is not None and end is not None and end - start > MAX_CONSULTATION
 
 
 def _overlaps(visit: Doc, start: datetime, end: datetime) -> bool:

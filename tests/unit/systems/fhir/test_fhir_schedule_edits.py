@@ -527,6 +527,17 @@ async def test_busy_slot_that_no_list_has_returned_keeps_its_time(tmp_path: Path
         await assert_taken(clinic, "09:00")
 
 
+@pytest.mark.parametrize(("status", "end"), [("busy-unavailable", "10:00"), ("free", "09:30")])
+async def test_consultation_keeps_its_time_whatever_its_slot_was(tmp_path: Path, status, end) -> None:
+    consultation = visit(DOCTOR, slot=[], end=at(end))[-1]
+    stay = visit(DOCTOR, slot=[], id="stay", end=at("15:00"))[-1]
+    clinic = Clinic(*offices(), consultation, stay, slot_of(1, "09:15", status), slot_of(1, end))
+    async with clinic.synchronized(tmp_path):
+        enter_again(clinic, new_slot("09:15"), new_slot(end))
+        await assert_taken(clinic, "09:15")
+        await clinic.create("visit", BOOKING | place(1, end))
+
+
 async def test_long_visit_that_names_no_slot_keeps_each_reentered_slot(tmp_path: Path) -> None:
     clocks = ("09:00", "09:15", "09:30")
     clinic = Clinic(*offices(), *visit(DOCTOR, slot=[], clocks=clocks[:2]), slot_of(1, "09:30"))

@@ -66,6 +66,7 @@ class ReadLog:
         """Record each Slot with its Schedule and its start."""
         weeks = {(schedule, str(_week(start))) for __, schedule, start in slots}
         rows = {(f"{schedule}|{_hour(start)}", slot) for slot, schedule, start in slots}
+        rows |= {(_start_key(schedule, start), slot) for slot, schedule, start in slots}
         await self._add_rows(rows | {(f"week:{week}", schedule) for schedule, week in weeks})
         joined = await self._join(weeks, "actor:")
         await self._add_rows({(f"{doctor}|{week}", schedule) for schedule, week, doctor in joined})
@@ -74,6 +75,9 @@ class ReadLog:
         """Return the Slots that start in a period, which is extended to whole hours."""
         hours = range(_hour(since), _hour(end) + 1)
         return await self._owners([f"{schedule}|{hour}" for schedule in schedules for hour in hours])
+
+    async def slots_at(self, schedules: Collection[str], start: datetime) -> set[str]:
+        return await self._owners([_start_key(schedule, start) for schedule in schedules])
 
     async def set_busy(self, slots: Mapping[tuple[str, datetime], bool]) -> None:
         """Record whether each Slot, which is given with its start, is busy."""
@@ -129,6 +133,10 @@ def whole_hours(since: datetime, end: datetime) -> tuple[datetime, datetime]:
     """Return the period that `ReadLog.slots_in` covers, with an exclusive end."""
     first, last = (datetime.fromtimestamp(hour * 3600, UTC) for hour in (_hour(since), _hour(end) + 1))
     return first, last
+
+
+def _start_key(schedule: str, start: datetime) -> str:
+    return f"{schedule}|at:{int(start.timestamp())}"
 
 
 def _busy_key(slot: str, start: datetime) -> str:

@@ -85,14 +85,14 @@ class RemovedSlots:
     async def _has_removed_slot(self, visits: list[Doc], other_slots: set[str], start: datetime) -> bool:
         """Return whether visits that name no Slot may have used one at `start` that is deleted or retracted.
 
-        For a stay, that Slot must have been busy. For a consultation, any Slot of the same hour counts,
+        For a stay, that Slot must have been busy. For a consultation, its status does not matter,
         because staff can close a Slot before they delete it.
         """
         if all(map(_may_be_stay, visits)):
             names = await self._read_log.busy_at(other_slots, start)
         else:
             schedules = {schedule for __, schedule in await self._read_log.schedules_with(other_slots)}
-            names = other_slots & await self._read_log.slots_in(schedules, start, start)
+            names = other_slots & await self._read_log.slots_at(schedules, start)
         stored = await self._targets(_as_references(names), "Slot")
         return bool(names - {_reference_to(slot) for slot in stored if slot.get("status") != RETRACTED})
 

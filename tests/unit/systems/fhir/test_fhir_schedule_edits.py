@@ -538,6 +538,15 @@ async def test_consultation_keeps_its_time_whatever_its_slot_was(tmp_path: Path,
         await clinic.create("visit", BOOKING | place(1, end))
 
 
+async def test_walk_in_blocks_no_unedited_slot(tmp_path: Path) -> None:
+    walk_in = visit(DOCTOR, slot=[], start=at("09:05"), end=at("09:10"))[-1]
+    clinic = Clinic(*offices(), walk_in, slot_of(1, "09:00"), slot_of(1, "09:45"))
+    async with clinic.synchronized(tmp_path):
+        clinic.server.remove("Slot", "s1-0945")
+        await clinic.create("visit", BOOKING | place(1, "09:00"))
+        assert clinic.server.written[-1]["slot"] == [ref("Slot/s1-0900")]
+
+
 async def test_long_visit_that_names_no_slot_keeps_each_reentered_slot(tmp_path: Path) -> None:
     clocks = ("09:00", "09:15", "09:30")
     clinic = Clinic(*offices(), *visit(DOCTOR, slot=[], clocks=clocks[:2]), slot_of(1, "09:30"))
@@ -617,3 +626,22 @@ async def test_repeat_after_status_500_is_reported_as_an_error(monkeypatch) -> N
     fail_search_for_visits(clinic, clinic.server.reject(500, "no"))
     await clinic.create("visit", BOOKING | place(1, "09:00"))
     assert errors == [1]
+
+
+@pytest.mark.parametrize("deleted", ["08:45", "10:00"])
+async def test_slot_deleted_in_another_hour_blocks_nothing(tmp_path: Path, deleted: str) -> None:
+    walk_in = visit(DOCTOR, slot=[], clocks=("09:45",))[-1]
+    clinic = Clinic(*offices(), walk_in, slot_of(1, "09:45"), slot_of(1, deleted))
+    async with clinic.synchronized(tmp_path):
+        clinic.server.remove("Slot", slot_of(1, deleted)["id"])
+        await clinic.create("visit", BOOKING | place(1, "09:45"))
+        assert clinic.server.written[-1]["slot"] == [ref("Slot/s1-0945")]
+
+
+async def test_visit_of_just_over_an_hour_blocks_no_slot_that_was_free(tmp_path: Path) -> None:
+    stay = visit(DOCTOR, slot=[], end=at("10:01"))[-1]
+    clinic = Clinic(*offices(), stay, slot_of(1, "09:00"))
+    async with clinic.synchronized(tmp_path):
+        enter_again(clinic, new_slot("09:00"))
+        await clinic.create("visit", BOOKING | place(1, "09:00"))
+        assert clinic.server.written[-1]["slot"] == [ref("Slot/new-s1-0900")]

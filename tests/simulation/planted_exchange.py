@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from medmost.domain import merge, pairing
 from medmost.domain.record import BOTH, Observation, Pair, Side
 from medmost.store.records import cursors
-from medmost.sync.inbound import poll, single_record
+from medmost.sync.inbound import ingest, poll, single_record
 from medmost.sync.matching import find_pair
 from medmost.sync.outbound import deferrals, requests, send, write_errors
 from medmost.sync.outbound.deliver import Deliverer
@@ -55,7 +55,17 @@ def any_key_match_adopted(patch: Patch) -> None:
     patch(Deliverer, "_classify_match", own)
 
 
-@violates("lost", "visits", ("entered twice",), busy=True, rules=("doubles",))
+@violates("lost", "visits")
+def new_visit_dropped(patch: Patch) -> None:
+    def match(original: Any, work: Any, record: Any, origin: Any) -> Any:
+        return None if record.observation.kind == "visit" else original(work, record, origin)
+
+    patch(ingest, "is_new_record", lambda *_: False)
+    wrap(patch, find_pair, "match", match)
+
+
+# The unique index rejects the second pair, and an exception ends the run.
+@violates("raised", "visits", ("entered twice",), busy=True, rules=("doubles",))
 def key_collision_ignored(patch: Patch) -> None:
     patch(find_pair, "match", lambda work, record, origin: origin or work.new_pair(record.observation.kind))
     patch(replan, "_handle_key_collision", lambda *_: False)

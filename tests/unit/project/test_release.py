@@ -11,6 +11,7 @@ from pathlib import Path
 import pytest
 from tools import release
 
+from medmost import __version__
 from support.installs import TEMPORARY_INSTALLATION
 from support.paths import ROOT
 
@@ -51,6 +52,14 @@ def test_release_requires_a_finished_changelog(changelog: str, version: str, rea
         release.changes_of(version, changelog)
 
 
+def test_changelog_starts_with_the_reported_version_and_says_where_to_get_each_release() -> None:
+    changelog = (ROOT / "CHANGELOG.md").read_text()
+    sections = re.findall(r"(?m)^## \[(.+?)\]", changelog)
+
+    assert sections[0] == __version__ == release.released_version(ROOT)
+    assert re.findall(r"(?m)^\| ([\d.]+) \| `", changelog) == sections
+
+
 @pytest.mark.slow
 def test_release_is_reproducible(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     def git(*args: str) -> None:
@@ -66,9 +75,7 @@ def test_release_is_reproducible(tmp_path: Path, monkeypatch: pytest.MonkeyPatch
     project = tree / "pyproject.toml"
     changelog = tree / "CHANGELOG.md"
     project.write_text(re.sub(r'(?m)^version = ".*"$', 'version = "7.8.9"', project.read_text()))
-    changelog.write_text(
-        changelog.read_text().replace("## [Unreleased]", "## [Unreleased]\n\n## [7.8.9] - 2031-01-01")
-    )
+    changelog.write_text(changelog.read_text().replace(f"## [{__version__}]", "## [7.8.9]"))
     git("commit", "--quiet", "--all", "--message", "Release 7.8.9")
 
     assert release.main(tree) == 0

@@ -3,14 +3,17 @@
 from __future__ import annotations
 
 import re
+from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
 import pytest
 
+from medmost_stand.gosuslugi.remd.editions import check_dates
 from medmost_stand.gosuslugi.remd.official_rules import OfficialRules
 from medmost_stand.gosuslugi.remd.registry import DocumentRegister
 from medmost_stand.main import settings_of
+from support.documents.clinic import signature
 from support.documents.schematron import FOLDER, MISSING
 
 
@@ -34,3 +37,9 @@ def test_directory_without_rules_is_a_usage_error(tmp_path: Path, capsys: pytest
     with pytest.raises(SystemExit):
         settings_of(["--semd-rules", str(tmp_path)])
     assert "--semd-rules" in capsys.readouterr().err
+
+
+async def test_added_edition_is_accepted_and_a_known_one_has_a_start_date(tmp_path: Path) -> None:
+    signed = await signature(tmp_path, b"<a/>")
+    assert check_dates("9170", datetime.now(UTC).isoformat(), signed) is None
+    assert check_dates("186", "2020-01-01T10:00:00+03:00", signed)[0] == "NO_DOCUMENT_KIND_ON_DATE"

@@ -16,15 +16,18 @@ def is_shown(edition: str) -> bool:
 
 
 def check_dates(edition: str, created: str, signature: bytes) -> tuple[str, str] | None:
-    """Return the code and message with which РЭМД rejects a document's date, or None."""
+    """Return the code and message with which РЭМД rejects a document's date, or None.
+
+    The sample dictionary lists only a few editions, so any other edition is valid on every date.
+    """
     try:
         moment = datetime.fromisoformat(created)
     except ValueError:
         moment = None
     if moment is None or moment.tzinfo is None:
         return "WRONG_CREATION_DATE", "В creationDateTime нужны время и часовой пояс"
-    start = _editions().get(edition, {}).get("START_DATE")
-    if start is None or moment.date().isoformat() < "-".join(reversed(start.split("."))):
+    start = _editions().get(edition, {}).get("START_DATE", "")
+    if not edition or moment.date().isoformat() < "-".join(reversed(start.split("."))):
         return "NO_DOCUMENT_KIND_ON_DATE", "На дату создания документа этот вид документа не действует"
     try:
         certificate = cms.ContentInfo.load(signature)["content"]["certificates"][0].chosen

@@ -7,7 +7,8 @@ from typing import Any
 import pytest
 from lxml import etree
 
-from medmost.features.documents.cda.parse import DocumentCard, card_values
+from medmost.features.documents.cda.parse import DocumentCard, card_values, read_header
+from medmost.features.documents.cda.template_data import DocumentNumber
 from medmost.features.documents.cda.times import parse_timestamp
 from medmost.systems.soap.envelope import Templates
 from support.documents.samples import example, make
@@ -33,7 +34,7 @@ def hemoglobin(**fields: Any) -> list[dict[str, Any]]:
     return [row | {"flag": None} | fields]
 
 
-def request(file: bytes, system: str = "") -> etree._Element:
+def values_for_request(file: bytes) -> dict[str, Any]:
     card = DocumentCard(
         uid="1",
         edition="1",
@@ -43,7 +44,29 @@ def request(file: bytes, system: str = "") -> etree._Element:
         by_doctor=b"",
         by_organization=b"",
     )
-    return etree.fromstring(str(Templates().fill("remd-register", system=system, **card_values(card))))
+    return card_values(card)
+
+
+def request(file: bytes, system: str = "") -> etree._Element:
+    return etree.fromstring(str(Templates().fill("remd-register", system=system, **values_for_request(file))))
+
+
+def test_request_template_gets_the_file_the_version_and_the_organizations_name() -> None:
+    _, document = make("result", example("result"), number=DocumentNumber("7", 3))
+    values = values_for_request(document.body)
+    assert (values["file"], values["version"]) == (document.body, "3")
+    assert values["organization_name"] == example("organization")["full_name"]
+
+
+def test_signer_is_the_author_only_if_there_is_no_legal_authenticator() -> None:
+    root = render("186")
+    root.find("{*}author//{*}family").text = "Авторов"
+    assert read_header(etree.tostring(root)).doctor_name == "Зверев Артём Дмитриевич"
+    root.remove(root.find("{*}legalAuthenticator"))
+    file = etree.tostring(root)
+    doctor = values_for_request(file)["doctor"]
+    assert (doctor["surname"], doctor["snils"]) == ("Авторов", example("result")["doctor_snils"])
+    assert read_header(file).doctor == doctor["snils"]
 
 
 @pytest.mark.parametrize("number", ["186", "75"])

@@ -103,6 +103,9 @@ def merge(pair: Pair, kind: Kind, now: float = inf) -> MergeResult:
         return result  # a record is not stored or not loaded yet, so it cannot be compared
     if gosuslugi.presence == Presence.HERE and emias.presence == Presence.HERE:
         merge_fields(pair, kind, result)
+        # Another doctor must sign the document, even if no field of the copy changes (rule: doctor-by-snils).
+        if pair.doctor_changed_at and kind.sole_writer_sides and not (result.writes or gosuslugi.sent):
+            result.add_write(Side.GOSUSLUGI, kind.key[0], _value(pair, Side.GOSUSLUGI, kind.key[0]))
         # A partially updated result or visit is worse than none, so a conflict blocks the entire record.
         if result.conflicts and _is_copy_misleading(pair, kind):
             _prefer_clinic(kind, result)

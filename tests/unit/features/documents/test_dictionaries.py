@@ -209,3 +209,9 @@ async def test_configuration_files_provide_only_missing_dictionaries(tmp_path: P
         stored = await env.database.read(dictionaries.loaded)
         assert set(stored) == set(samples())
         assert [oid for oid, dictionary in stored.items() if not dictionary.sample] == [CONDITIONS]
+
+
+@pytest.mark.parametrize("code", ["1", "DOCTOR"])
+def test_role_is_found_by_its_number_and_by_its_code(code: str) -> None:
+    roles = samples()["1.2.643.5.1.13.13.99.2.368"]
+    assert (roles.coding(code).code, roles.name_of(code), roles.coding("NURSE")) == (code, "Врач", None)

@@ -128,6 +128,8 @@ DOCUMENT_WAIT_REASONS: Final = (
 
 A change to the record or a new signature ends the wait.
 """
+TEMPLATE_ERROR: Final = "MM-DOC-TEMPLATE"
+"""The error code, and the wait reason, of a document whose template fails. A restart ends the wait."""
 
 
 def explain(reason: str) -> Message:

@@ -193,6 +193,7 @@ ADVICE_LABELS: Final = Choices(
         "paused": Label("An operator paused sending. Changes are queued."),
         "proposed": Label("Another user must approve it."),
         "stale": Label("This data has not been updated recently. Check the polling schedule and limits."),
+        "template": Label("Documents wait until an administrator corrects the file and restarts medmost."),
         "unreadable_list": Label("Changes may be missing. Report the error to the system's administrator."),
     }
 )

@@ -11,6 +11,7 @@ from weakref import WeakKeyDictionary
 from medmost.domain.record import Side
 from medmost.domain.states import DocumentState
 from medmost.features.documents import signing_queue
+from medmost.features.documents.cda.editions import BUILTIN_EDITIONS_DIR, load_editions
 from medmost.features.documents.channel import RemdChannel
 from medmost.features.documents.dictionaries.loader import import_dictionary
 from medmost.features.documents.dictionaries.model import Dictionary
@@ -84,7 +85,9 @@ def send_documents(
     own_codes: OwnCodes | None = None,
 ) -> None:
     """Route the writes of an environment that was created with `CHANNELS` to the channel of documents."""
-    drafts = DraftBuilder(env.context, EDITIONS, editions, own_codes=own_codes)
+    own = folder / "documents"
+    templates = load_editions(own) if own.is_dir() else EDITIONS
+    drafts = DraftBuilder(env.context, templates, editions, own_codes=own_codes)
     DRAFTS[env.engine] = drafts
     signer = make_signer("ecdsa", *map(str, ecdsa_files(folder)))
     registration = (
@@ -141,4 +144,21 @@ async def sign_all(env: MemoryEnv, folder: Path) -> None:
     """Sign every unsigned document as its doctor, then run the deliveries."""
     for document in await waiting(env):
         await sign(env, document, await signature(folder, document.contents.file, document.contents.doctor))
+    await deliver(env)
+
+
+def edit_template(folder: Path, name: str, old: str, new: str) -> None:
+    """Put an edited copy of a built-in template into a configuration."""
+    text = (BUILTIN_EDITIONS_DIR / name).read_text(encoding="utf-8")
+    assert old in text
+    file = folder / "documents" / name
+    file.parent.mkdir(parents=True, exist_ok=True)
+    file.write_text(text.replace(old, new), encoding="utf-8")
+
+
+async def restart(env: MemoryEnv, folder: Path, **options: Any) -> None:
+    """Load the templates as a starting service does, and run the deliveries."""
+    send_documents(env, folder, **options)
+    drafts = DRAFTS[env.engine]
+    await env.database.write(lambda tx: signing_queue.review_waiting_files(tx, drafts, is_service=True))
     await deliver(env)

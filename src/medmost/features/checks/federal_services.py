@@ -6,15 +6,18 @@ from functools import partial
 from uuid import uuid4
 
 from medmost.app import App, soap_client, status_events
-from medmost.domain.errors import MedmostError, Refused
+from medmost.domain.errors import Fatal, MedmostError, Refused
+from medmost.domain.wait_reasons import TEMPLATE_ERROR
 from medmost.features.checks.findings import general_finding
 from medmost.features.checks.schemas import CheckFinding, Severity
+from medmost.features.documents import template_errors
 from medmost.features.documents.remd.client import Search
 from medmost.features.documents.remd.connect import remd_client
 from medmost.features.documents.visibility import document_kinds, visibility_warnings
 from medmost.features.insurance.client import create_ferzl_client
 from medmost.i18n.routes import NO_ADDRESS_ADVICE
 from medmost.store.controls import stages
+from medmost.store.records import pairs
 from medmost.systems.signing import gost
 from medmost.systems.soap.client import BOOKING_SERVICE, FER
 from medmost.systems.soap.envelope import CONTENT_TYPES, build_envelope
@@ -24,6 +27,8 @@ from medmost.translation import gettext as _
 
 _UNAVAILABLE = frozenset({401, 403, 404, 502, 503, 504})
 """HTTP statuses that mean that a request did not reach the SOAP service."""
+RENDERED_RECORDS = 50
+"""The number of recent records of each data type on which custom templates are tried."""
 
 
 async def check_services(app: App) -> list[CheckFinding]:
@@ -35,6 +40,7 @@ async def check_services(app: App) -> list[CheckFinding]:
         *await _check_status_events(app),
         *await _check_remd(app, needs_address=sends_documents),
         *await _check_editions(app),
+        *await _check_templates(app),
         *_check_document_defaults(app),
         *await _check_own_codes(app),
         *await _check_booking_services(app),
@@ -122,6 +128,27 @@ async def _check_editions(app: App) -> list[CheckFinding]:
         general_finding("MM-CHECK-EDITION", Message.from_dict(warning), "warning", advice)
         for warning in await app.database.read(read)
     ]
+
+
+async def _check_templates(app: App) -> list[CheckFinding]:
+    """Report the template errors for which records wait, or else try custom templates on recent records."""
+    drafts = app.drafts
+    if app.config.systems.gosuslugi.remd.documents != "medmost":
+        return []
+    kinds = document_kinds(app.context)
+    errors = await app.database.read(partial(template_errors.current, kinds=kinds))
+    for kind in kinds:
+        if kind in errors or all(drafts.editions[number].is_builtin for number in drafts.editions_of(kind)):
+            continue
+        ids = await app.database.read(partial(pairs.latest_ids, kind=kind, limit=RENDERED_RECORDS))
+        try:
+            await app.database.read(partial(drafts.previews, ids=ids))
+        except Fatal as error:
+            if error.code != TEMPLATE_ERROR:
+                raise
+            errors[kind] = Message.of(error)
+    advice = _("correct the template and restart medmost")
+    return [general_finding(TEMPLATE_ERROR, message, "problem", advice) for message in errors.values()]
 
 
 def _check_document_defaults(app: App) -> list[CheckFinding]:

@@ -13,12 +13,14 @@ from collections.abc import AsyncIterator, Sequence
 from contextlib import suppress
 from functools import partial
 
+import structlog
+
 from medmost.domain.errors import Fatal, Refused, Stale, Transient
 from medmost.domain.record import Doc, Observation, Side
 from medmost.domain.routes import RouteName
 from medmost.domain.states import DocumentState
-from medmost.domain.wait_reasons import WaitReason
-from medmost.features.documents import signing_queue
+from medmost.domain.wait_reasons import TEMPLATE_ERROR, WaitReason
+from medmost.features.documents import signing_queue, template_errors
 from medmost.features.documents.cda.parse import organization_and_patient
 from medmost.features.documents.drafts import DraftBuilder
 from medmost.features.documents.imported import WrongPatient, check_file, import_signed_file
@@ -37,8 +39,10 @@ from medmost.systems.channels import RegistryDifference
 from medmost.systems.contract import Accepted, Cursor, HandsOverDocuments, Page, Unready, Write
 from medmost.systems.route_calls import calling
 from medmost.systems.signing.signer import Signer, request_doctor_signature
+from medmost.translation import Message
 from medmost.translation import gettext as _
 
+log = structlog.get_logger()
 SIGNATURE_POLL_SECONDS = 300.0
 """Seconds between polls for the doctor's signature."""
 MAX_WAIT_SECONDS = 3600.0
@@ -71,6 +75,7 @@ class RemdChannel:
         self._gost_only = gost_only
         self._registered = RegisteredRecords(context, database)
         self._rejected = RejectedRecords(context, database, drafts)
+        self._logged_errors: set[str] = set()
 
     async def changes(self, kind: str, cursor: Cursor | None) -> AsyncIterator[Page]:
         """Yield one empty page to complete the polling cycle.
@@ -106,11 +111,7 @@ class RemdChannel:
         if self._emias is not None:
             return await self._write_from_emias(self._emias, write)
         self._check_certificate()
-        document = await self._database.write(
-            partial(
-                signing_queue.get_or_create_document, context=self._context, drafts=self._drafts, write=write
-            )
-        )
+        document = await self._document_for(write)
         if document is None and write.ref is not None:
             raise cannot_cancel_error()
         if document is None:
@@ -121,6 +122,24 @@ class RemdChannel:
                 return signed
             document = signed
         return await self._countersign_and_submit(document, write)
+
+    async def _document_for(self, write: Write) -> StoredDocument | None:
+        """Create or load the document of a write, and report an error in its template."""
+        create = partial(
+            signing_queue.get_or_create_document, context=self._context, drafts=self._drafts, write=write
+        )
+        try:
+            return await self._database.write(create)
+        except Fatal as error:
+            if error.code != TEMPLATE_ERROR:
+                raise
+            error.explanation = (error.code, error.en)
+            if error.en not in self._logged_errors:
+                self._logged_errors.add(error.en)
+                log.error("a document template fails, so its records wait", code=error.code, why=error.en)
+            save = partial(template_errors.save, kind=write.kind, message=Message.of(error))
+            await self._database.write(save)
+            raise
 
     async def _write_from_emias(
         self, emias: HandsOverDocuments, write: Write

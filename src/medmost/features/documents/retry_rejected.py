@@ -11,12 +11,13 @@ from functools import partial
 from itertools import islice
 from typing import Final
 
-from medmost.domain.errors import Refused
+from medmost.domain.errors import Fatal, Refused
 from medmost.domain.record import Side
 from medmost.domain.states import DocumentState
 from medmost.features.documents import signing_queue
 from medmost.features.documents.cda.parse import without_creation_time
 from medmost.features.documents.drafts import DraftBuilder
+from medmost.features.documents.stored_files import matching_draft
 from medmost.store.channels import documents
 from medmost.store.database import Database
 from medmost.store.records import pairs
@@ -81,15 +82,13 @@ class RejectedRecords:
             signing_queue.fields_to_send(self._context, row.pair.kind, record) if record is not None else None
         )
         try:
+            if rejected is not None and matching_draft(tx, self._drafts, row, sent_fields, rejected):
+                return None
             version, created_at = (rejected.version, rejected.made_at) if rejected else (1, None)
             draft = self._drafts.build(tx, row, version, sent_fields, created_at)
-        except Refused:
+        except (Refused, Fatal):  # an error in a template must not fail the polling cycle
             return None
-        if (
-            draft.problems
-            or not draft.ready
-            or (rejected is not None and rejected.contents.file == draft.body)
-        ):
+        if draft.problems or not draft.ready:
             return None
         # The digest must not depend on the current time, or the record would be retried every minute.
         return hashlib.sha256(without_creation_time(draft.body)).digest()

@@ -18,15 +18,18 @@ import msgspec
 from medmost.domain.errors import Fatal, Refused
 from medmost.domain.record import Doc, Fields, Side
 from medmost.domain.states import DocumentState
-from medmost.features.documents.cda.parse import creation_time, without_contacts
+from medmost.domain.wait_reasons import TEMPLATE_ERROR, WaitReason
+from medmost.features.documents.cda.parse import creation_time
 from medmost.features.documents.cda.times import parse_timestamp
 from medmost.features.documents.drafts import Draft, DraftBuilder, missing_data_error
 from medmost.features.documents.signatures import Signature, validate_signature
+from medmost.features.documents.stored_files import matching_draft, with_source
+from medmost.store import settings
 from medmost.store.channels import documents
 from medmost.store.channels.documents import DocumentContents, StoredDocument
 from medmost.store.database import Database
 from medmost.store.history import journal
-from medmost.store.records import pairs
+from medmost.store.records import pairs, wakeups
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.commit import finish
@@ -40,6 +43,7 @@ from medmost.translation import gettext as _
 
 UNSENT: Final = (DocumentState.UNSIGNED, DocumentState.SIGNED)
 MISSING_DATA_CODE: Final = "MM-DOC-FIELD"
+_TEMPLATES_SETTING: Final = "documents.templates"
 
 
 def row_of(tx: Transaction, context: Context, write: Write) -> PairRow:
@@ -92,10 +96,11 @@ def get_or_create_document(
     if existing is not None:
         needs_signature = existing.state is DocumentState.REFUSED and existing.contents.by_doctor is None
         state = DocumentState.UNSIGNED if needs_signature else existing.state
-        if (state, row.pair.emias.version) != (existing.state, existing.made_from):
-            existing = msgspec.structs.replace(existing, state=state, made_from=row.pair.emias.version)
-            documents.save(tx, context.cipher, existing)
-        return existing
+        updated = msgspec.structs.replace(existing, state=state, made_from=row.pair.emias.version)
+        updated = with_source(updated, draft) if state in UNSENT else updated
+        if updated != existing:
+            documents.save(tx, context.cipher, updated)
+        return updated
     new_document = StoredDocument(
         id=0,
         uid=uid,
@@ -111,7 +116,7 @@ def get_or_create_document(
         contents=DocumentContents(file=draft.body, doctor=draft.doctor, doctor_name=draft.doctor_name),
     )
     index_clinics(tx, [row])
-    return documents.add(tx, context.cipher, new_document)
+    return documents.add(tx, context.cipher, with_source(new_document, draft))
 
 
 def _unchanged_draft(
@@ -119,23 +124,14 @@ def _unchanged_draft(
 ) -> Draft | None:
     """Return the draft that reproduces a stored file, or None if the contents have changed.
 
-    A file contains its creation time, so it must be rendered with the same time to be compared. A file whose
-    signature РЭМД rejected is not reused: it has to be signed again, possibly with a newer certificate. A
-    file that is waiting retains the contact details of its date, so that their change costs no signature.
-    For the same reason, a signed file retains its edition while that is valid.
+    A file whose signature РЭМД rejected is not reused: it has to be signed again, possibly with a newer
+    certificate.
     """
     for document in reversed(stored):
         if document.state is DocumentState.REFUSED and document.contents.by_doctor is None:
             continue
-        signed_edition = document.edition if document.state is DocumentState.SIGNED else None
-        draft = drafts.build(
-            tx, row, document.version, fields, document.made_at, signed_edition=signed_edition
-        )
-        if draft.body == document.contents.file:
+        if draft := matching_draft(tx, drafts, row, fields, document):
             return draft
-        is_comparable = document.state in UNSENT and not draft.problems
-        if is_comparable and without_contacts(draft.body) == without_contacts(document.contents.file):
-            return msgspec.structs.replace(draft, body=document.contents.file)
     return None
 
 
@@ -150,10 +146,8 @@ def _is_current(
     values = {name: value for name, value in source.current.items() if name not in omitted}
     doc = context.mappings[document.kind].write(Side.GOSUSLUGI, values, row.pair.gosuslugi.doc)
     try:
-        return (
-            _unchanged_draft(tx, drafts, row, fields_to_send(context, document.kind, doc), [document])
-            is not None
-        )
+        fields = fields_to_send(context, document.kind, doc)
+        return matching_draft(tx, drafts, row, fields, document, is_being_signed=True) is not None
     except Refused:
         return False
 
@@ -209,8 +203,8 @@ async def sign(
     signature.check_valid_at(context.clock.now())
     if await database.write(partial(_discard_if_outdated, context=context, drafts=drafts, id_=document.id)):
         message = _(
-            "the signature was not accepted: document {id} is outdated, because the details of the patient "
-            "or the clinic have changed. A new file is being generated; sign that one"
+            "the signature was not accepted: document {id} is outdated, because its template or the details "
+            "of the patient or the clinic have changed. A new file is being generated; sign that one"
         )
         raise Fatal("MM-DOC-CHANGED", message.format(id=document.id))
     return await database.write(
@@ -291,6 +285,21 @@ def add_organization_signature(
         tx, context.writer, now, {"act": "document.signed", "document": document.id}, [document.pair]
     )
     return signed
+
+
+def review_waiting_files(tx: Transaction, drafts: DraftBuilder, *, is_service: bool) -> None:
+    """Make the waiting documents due at startup, so that the unsigned ones get the current templates.
+
+    A command does so only if the templates have changed. A service always does, because another worker may
+    have rendered the files with the previous templates during a rolling restart.
+    """
+    digest = drafts.templates_digest()
+    is_changed = settings.setting(tx, _TEMPLATES_SETTING) != digest
+    if is_changed:
+        settings.set_setting(tx, _TEMPLATES_SETTING, digest)
+    if is_changed or is_service:
+        reasons = [WaitReason.SIGNATURE, WaitReason.REGISTRY, WaitReason.ORGANIZATION, TEMPLATE_ERROR]
+        wakeups.release(tx, Side.GOSUSLUGI.value, reasons)
 
 
 def retry_missing_data(tx: Transaction, context: Context) -> int:

@@ -30,6 +30,7 @@ PROBLEM_LABELS: Final = Choices(
         "paused": Label("paused"),
         "proposed": Label("awaiting approval"),
         "stale": Label("out of date"),
+        "template": Label("a document template fails"),
         "unreadable_list": Label("a list cannot be read"),
     }
 )

@@ -80,6 +80,8 @@ def print_status(result: Status) -> None:
             f"{entry.code}: {display_name(entry.system)} · {display_name(entry.kind)}. {delay}",
             style="bold red",
         )
+    for failure in result.template_errors:
+        out.print(f"{failure.code}: {display_name(failure.kind)}. {failure.why[lang()]}", style="bold red")
     _print_stalled_routes(result)
     _print_tasks(result.tasks)
     _print_blockers(result)

@@ -123,6 +123,14 @@ class StalledRoute(Struct, kw_only=True):
     since: str
 
 
+class TemplateFailure(Struct, kw_only=True):
+    """An error in a document template for which a data type's records wait. `why` has the file and line."""
+
+    kind: str
+    code: str
+    why: LocalizedText
+
+
 class ChannelActivity(Struct, kw_only=True):
     """The last successful exchange with a federal service, and the queued records of its data types.
 
@@ -149,6 +157,7 @@ class Status(Struct, kw_only=True):
     commits_stalled: str | None = None  # the error code of the cause
     stale_lists: list[StaleListStatus] = []
     stalled_routes: list[StalledRoute] = []
+    template_errors: list[TemplateFailure] = []
     channels: list[str] = []  # the federal services in use
     channels_without_address: list[str] = []
     channel_activity: dict[str, ChannelActivity] = {}

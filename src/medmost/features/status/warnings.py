@@ -25,6 +25,7 @@ SEVERITY: Final = {
     "outage": CRITICAL,
     "denied": CRITICAL,
     "stalled": CRITICAL,
+    "template": CRITICAL,
     "unreadable_list": SERIOUS,
     "stale": SERIOUS,
     "certificate": SERIOUS,
@@ -39,6 +40,7 @@ PAGES: Final = {
     "denied": "/systems",
     "stalled": "/notices",
     "certificate": "/systems",
+    "template": "/documents",
     "unreadable_list": "/systems",
     "stale": "/schedule",
     "paused": "/stages",
@@ -179,6 +181,10 @@ def _items_from_status(status: Status, lang: Lang) -> list[Attention]:
         items.append(
             {"what": "stale", "code": entry.code, "system": entry.system, "kind": entry.kind, "reason": delay}
         )
+    items += [
+        {"what": "template", "code": failure.code, "kind": failure.kind, "reason": failure.why[lang]}
+        for failure in status.template_errors
+    ]
     return items
 
 
@@ -213,6 +219,5 @@ def _build_part(item: Attention, page: str, lang: Lang, titles: Titles) -> Conce
         return ConcernPart(APPROVAL_LABELS[lang][item_page], item.get("count", 1), item_page)
     names = (system_name(item.get("system", ""), lang), kind_name(item.get("kind", ""), lang, titles))
     title = " · ".join(name for name in names if name)
-    return ConcernPart(
-        f"{title}. {item['reason']}" if item["what"] == "stale" else title, item.get("count", 1), page
-    )
+    has_reason = item["what"] in ("stale", "template")
+    return ConcernPart(f"{title}. {item['reason']}" if has_reason else title, item.get("count", 1), page)

@@ -25,6 +25,14 @@ MAX_COUNTED_DOCUMENTS = 50_000
 COUNT_PAGE_SIZE = 1000
 
 
+class DocumentSource(msgspec.Struct, frozen=True):
+    """The fields that a file was made from, a hash of their values, and the official codes of the values."""
+
+    fields: tuple[str, ...]
+    digest: bytes
+    codes: dict[str, str]
+
+
 class DocumentContents(msgspec.Struct, frozen=True, kw_only=True):
     """The encrypted part of a document: its file, required signer and detached signatures (CMS, DER)."""
 
@@ -41,6 +49,7 @@ class DocumentContents(msgspec.Struct, frozen=True, kw_only=True):
     emdr_id: str = ""  # the registry number in РЭМД
     rejection: str = msgspec.field(default="", name="said")  # the reason why РЭМД rejected it
     number_taken: bool = False  # РЭМД has a different document with this version number
+    source: DocumentSource | None = None  # release 0.10.0 stored none
 
 
 class StoredDocument(msgspec.Struct, frozen=True, kw_only=True):

@@ -14,7 +14,7 @@ from medmost.domain.kinds import ANY_REJECTION
 from medmost.domain.placeholders import RECORD_FAILED
 from medmost.domain.record import Sent, Side
 from medmost.domain.traffic.rate_limits import OUTAGE, retry_delay
-from medmost.domain.wait_reasons import WaitReason
+from medmost.domain.wait_reasons import TEMPLATE_ERROR, WaitReason
 from medmost.sync.outbound.attempt import Attempt
 from medmost.sync.outbound.final_rejections import conclude_rejection
 from medmost.sync.outbound.retraction_results import handle_rejected_retraction
@@ -69,7 +69,7 @@ def _handle_transient_error(attempt: Attempt, error: Transient, jitter: Callable
     is_throttled = error.code in THROTTLED_CODES
     # A request that only gave way to the rate limit must not make the system look unreachable.
     unsent_reason = WaitReason.RATE_LIMIT if is_throttled else WaitReason.UNREACHABLE
-    reason = error.code if error.arrived or error.code in ACCESS_CODES else unsent_reason
+    reason = error.code if error.arrived or error.code in (*ACCESS_CODES, TEMPLATE_ERROR) else unsent_reason
     # A migration under a rate limit can take longer than a delivery is allowed to fail.
     is_throttled_history = attempt.request.priority.is_history and is_throttled
     attempt.retry_in(delay_seconds, reason, may_fail=not is_throttled_history)

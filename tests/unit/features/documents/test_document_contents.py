@@ -139,3 +139,25 @@ def test_old_vaccination_is_dated_by_creation_and_keeps_its_own_date() -> None:
 def test_timestamp_needs_a_time_and_a_zone(text: str, expected: str | None) -> None:
     timestamp = parse_timestamp(text)
     assert (timestamp and timestamp.isoformat()) == expected
+
+
+@pytest.mark.parametrize("number", ["186", "174"])
+@pytest.mark.parametrize(
+    ("unit", "text"),
+    [("1", "МНО: 3"), ("{INR}", "МНО: 3"), ("1/л", "МНО: 3 1/л"), ("{кл}/л", "МНО: 3 {кл}/л")],
+)
+def test_dimensionless_unit_is_omitted_from_the_text(number: str, unit: str, text: str) -> None:
+    rows = hemoglobin(name="МНО", value="3", unit=unit, low=None, high=None)
+    category = "laboratory" if number == "186" else "diagnostic"
+    root = render(number, observations=rows, category=category, study_code="7014145")
+    assert next(root.iter("{*}paragraph")).text == text
+    if number == "186":
+        assert root.find(".//{*}observation/{*}value").text == text.removeprefix("МНО: ")
+
+
+@pytest.mark.parametrize(("number", "category"), [("186", "laboratory"), ("174", "diagnostic")])
+def test_each_line_of_a_conclusion_is_a_paragraph(number: str, category: str) -> None:
+    conclusion = "Критическое значение\r\n\nКалий <2"
+    root = render(number, conclusion=conclusion, category=category, study_code="7014145")
+    paragraphs = [paragraph.text for paragraph in root.iter("{*}paragraph")]
+    assert paragraphs[-2:] == ["Критическое значение", "Калий <2"]

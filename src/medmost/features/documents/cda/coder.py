@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from typing import Any
 
 import msgspec
 from markupsafe import Markup
 
-from medmost.features.documents.cda.values import Value
+from medmost.features.documents.cda.values import TemplateMistake, Value
 from medmost.features.documents.dictionaries.model import Coding, Dictionary
 from medmost.translation import Message
 from medmost.translation import gettext as _
@@ -41,8 +41,12 @@ class UncodedValue(msgspec.Struct, frozen=True, order=True):
 class Coder:
     """Template functions that output a code's XML attributes, with its name and dictionary version.
 
+    Args:
+        declared: The OIDs that are literals in the template. Only these dictionaries are looked up.
+
     Attributes:
         uncoded: The record's values for which no code was found, in order of appearance.
+        found: The code of each value that was looked up, or an empty string if it has no certain code.
     """
 
     def __init__(
@@ -50,11 +54,14 @@ class Coder:
         dictionaries: Mapping[str, Dictionary],
         clinic_codes: ClinicCodes,
         report: Callable[[str, Message], None],
+        declared: Collection[str],
     ) -> None:
+        self._declared = declared
         self._dictionaries = dictionaries
         self._clinic_codes = clinic_codes
         self._report = report
         self.uncoded: dict[UncodedValue, None] = {}
+        self.found: dict[str, str] = {}
 
     def code(self, oid: str, value: Any) -> Markup:
         """Return the attributes for a code from the record or the template."""
@@ -86,6 +93,8 @@ class Coder:
     def _matches(self, oid: str, value: Any, *, by_name: bool) -> list[Coding]:
         """Return the candidate codes, and record a value that does not have exactly one."""
         dictionary = self._dictionaries.get(oid)
+        if dictionary is None and oid not in self._declared:
+            raise TemplateMistake(_("write the dictionary's OID as a quoted literal, not as an expression"))
         if dictionary is None:
             message = _("the dictionary {oid} is not loaded: medmost dictionaries load").format(oid=oid)
             self._report("", message)
@@ -98,6 +107,7 @@ class Coder:
             matches = _official(dictionary, entries[text], by_name=False)
         else:
             matches = _official(dictionary, text, by_name=by_name) or self._translated(dictionary, value)
+        self.found[f"{value.path} {oid} {by_name:d}"] = matches[0].code if len(matches) == 1 else ""
         if len(matches) != 1:
             self.uncoded[UncodedValue(oid, self._stated_text(value), value.row_name)] = None
         return matches

@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from functools import cache
 from pathlib import Path
 
 import msgspec
 
 from medmost.domain.errors import Fatal
 from medmost.domain.record import Fields
+from medmost.features.documents.cda.template_files import TEMPLATE, TemplateFiles, read_directory
 from medmost.files.validation import validate_file
 from medmost.files.yaml_source import FileCodes, YamlSource
 from medmost.mapping.language import NonEmptyString, Title
@@ -16,10 +18,9 @@ from medmost.translation import gettext as _
 
 FILE_ERROR_CODES = FileCodes("MM-DOC-TEMPLATE", "MM-DOC-TEMPLATE", "MM-DOC-TEMPLATE", _("edition"))
 BUILTIN_EDITIONS_DIR = Path(__file__).parent / "documents"
-TEMPLATE = "document.xml"
 
 
-class Edition(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
+class EditionFile(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """The contents of an edition's `edition.yaml`.
 
     Attributes:
@@ -37,6 +38,12 @@ class Edition(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=T
     number: str = ""  # code in 1.2.643.5.1.13.13.11.1520, also the directory name
     folders: Sequence[Path] = ()
 
+
+class Edition(EditionFile, frozen=True, kw_only=True):
+    """An edition with its templates."""
+
+    files: TemplateFiles
+
     @property
     def is_builtin(self) -> bool:
         """Whether the edition uses only built-in files, without local overrides."""
@@ -45,11 +52,8 @@ class Edition(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=T
     @property
     def uses_builtin_defaults(self) -> bool:
         """Whether a built-in template takes administrative values from the built-in `assumed.xml`."""
-        found = (
-            next((folder for folder in self.folders if (folder / name).is_file()), None)
-            for name in (TEMPLATE, "assumed.xml")
-        )
-        return all(folder is not None and folder.is_relative_to(BUILTIN_EDITIONS_DIR) for folder in found)
+        paths = (self.files.path_of(name) for name in (TEMPLATE, "assumed.xml"))
+        return all(path is not None and path.is_relative_to(BUILTIN_EDITIONS_DIR) for path in paths)
 
     def applies_to(self, kind: str, fields: Fields) -> bool:
         """Return whether this edition applies to a record."""
@@ -74,17 +78,24 @@ def load_editions(own: Path | None = None) -> dict[str, Edition]:
     """
     roots = [root for root in (own, BUILTIN_EDITIONS_DIR) if root is not None and root.is_dir()]
     numbers = sorted({folder.name for root in roots for folder in root.iterdir() if folder.is_dir()})
-    return {number: _load(number, roots) for number in numbers}
+    contents = {path: content for root in roots for path, content in read_directory(root).items()}
+    return {number: _load(number, roots, contents) for number in numbers}
 
 
-def _load(number: str, roots: Sequence[Path]) -> Edition:
+@cache
+def builtin_editions() -> Mapping[str, Edition]:
+    return load_editions()
+
+
+def _load(number: str, roots: Sequence[Path], contents: Mapping[Path, bytes]) -> Edition:
     files = [file for root in roots if (file := root / number / "edition.yaml").is_file()]
     if not files:
         directory = roots[0] / number
         raise Fatal("MM-DOC-TEMPLATE", _("{directory}: edition.yaml is missing").format(directory=directory))
-    edition = validate_file(YamlSource(files[0], FILE_ERROR_CODES), Edition)
+    edition = validate_file(YamlSource(files[0], FILE_ERROR_CODES), EditionFile)
     folders = tuple(folder for root in roots for folder in (root / number, root) if folder.is_dir())
-    return msgspec.structs.replace(edition, number=number, folders=folders)
+    values = msgspec.structs.asdict(edition) | {"number": number, "folders": folders}
+    return Edition(**values, files=TemplateFiles(folders, contents))
 
 
 def edition_of(editions: Sequence[Edition], kind: str, fields: Fields) -> Edition | None:

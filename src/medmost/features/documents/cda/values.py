@@ -5,9 +5,19 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Mapping
 from typing import Any
 
+from jinja2 import UndefinedError
+
 from medmost.domain.values.xml_text import xml_safe
 from medmost.translation import Message
 from medmost.translation import gettext as _
+
+
+class TemplateMistake(UndefinedError):
+    """An error in a template, as opposed to the record that it renders."""
+
+    def __init__(self, reason: Message) -> None:
+        super().__init__(reason.en)
+        self.reason = reason
 
 
 class Value:
@@ -62,15 +72,28 @@ class Value:
 
 
 class TemplateSection:
-    """A section of the template data, such as `patient`. An unknown field is a template error."""
+    """A section of the template data, such as `patient`. An unknown field is a template error.
 
-    def __init__(self, path: str, fields: Mapping[str, Any], report: Callable[[str, Message], None]) -> None:
+    The paths of the fields that the template asks for are added to `read`.
+    """
+
+    def __init__(
+        self,
+        path: str,
+        fields: Mapping[str, Any],
+        report: Callable[[str, Message], None],
+        read: set[str] | None = None,
+    ) -> None:
+        self._read = set() if read is None else read
         self._path = path
         self._fields = fields
         self._report = report
 
     def __getattr__(self, name: str) -> Value:
-        if name.startswith("_") or name not in self._fields:
+        if name.startswith("_"):
+            raise AttributeError(name)
+        self._read.add(f"{self._path}.{name}")
+        if name not in self._fields:
             raise AttributeError(name)
         row_name = str(self._fields.get("name") or "") if name == "code" else ""
         return Value(f"{self._path}.{name}", self._fields[name], self._report, row_name)

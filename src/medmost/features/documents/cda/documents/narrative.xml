@@ -7,7 +7,7 @@
 {%- endmacro %}
 
 {% macro result(test) -%}
-  {{ test.name }}{% if test.value %}: {{ test.value }}{% elif test.unit %},{% endif %}{% if test.unit %} {{ test.unit }}{% endif %}
+  {{ test.name }}{% if test.value %}: {{ test.value }}{% elif test.unit | unit %},{% endif %}{% if test.unit | unit %} {{ test.unit }}{% endif %}
   {%- if test.low or test.high %}, референсный интервал {{ reference_range(test) }}{% endif %}
   {%- if test.flag %}, {{ test.flag | lookup({"normal": "норма", "low": "ниже нормы", "high": "выше нормы", "abnormal": "отклонение от нормы"}) }}{% endif %}
 {%- endmacro %}

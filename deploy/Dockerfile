@@ -1,6 +1,7 @@
 # Build from the root of the project:
 #   docker build -f deploy/Dockerfile --target production -t medmost .   for a server
 #   docker build -f deploy/Dockerfile -t medmost .                       with the simulator and the demo
+# Add --build-arg RULES=1 for the rules extra, with which `documents check` applies the ministry's rules.
 FROM python:3.11-slim-bookworm AS base
 RUN apt-get update && apt-get install --yes --no-install-recommends openssl libengine-gost-openssl \
     && rm -rf /var/lib/apt/lists/*
@@ -21,14 +22,19 @@ RUN python tools/production.py /opt/wheels/production \
     && pip wheel --no-cache-dir --no-deps --no-build-isolation --wheel-dir /opt/wheels/full .
 
 FROM base AS production
-COPY requirements/production.txt /opt/medmost/requirements/
-RUN pip install --no-cache-dir --require-hashes -r /opt/medmost/requirements/production.txt
+COPY requirements/production.txt requirements/rules.txt /opt/medmost/requirements/
+ARG RULES
+RUN pip install --no-cache-dir --require-hashes -r /opt/medmost/requirements/production.txt \
+    ${RULES:+-r /opt/medmost/requirements/rules.txt}
 COPY --from=build /opt/wheels/production /opt/wheels
 RUN pip install --no-cache-dir --no-deps /opt/wheels/*.whl
 USER medmost
 WORKDIR /etc/medmost
 
 FROM dependencies
+COPY requirements/rules.txt /opt/medmost/requirements/
+ARG RULES
+RUN test -z "$RULES" || pip install --no-cache-dir --require-hashes -r /opt/medmost/requirements/rules.txt
 COPY --from=build /opt/wheels/full /opt/wheels
 RUN pip install --no-cache-dir --no-deps /opt/wheels/*.whl
 USER medmost

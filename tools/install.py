@@ -17,6 +17,7 @@ import sys
 import tempfile
 from collections.abc import Callable
 from datetime import UTC, datetime
+from functools import partial
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parent.parent
@@ -24,8 +25,18 @@ RETAINED_BUILDS = 3
 SERVICE_USER = "medmost"
 
 
-def build(root: Path, target: Path) -> None:
-    """Create a complete installation in `target`, and check that it starts."""
+def has_rules(environment: Path) -> bool:
+    """Return whether a virtual environment has the `rules` extra."""
+    return any(environment.glob("lib/python*/site-packages/saxonche-*.dist-info"))
+
+
+def build(root: Path, target: Path, *, with_rules: bool = False) -> None:
+    """Create a complete installation in `target`, and check that it starts.
+
+    It gets the `rules` extra on request, or if the current production build has it.
+    """
+    current = root / ".venv"
+    with_rules = with_rules or (current.is_symlink() and has_rules(current))
 
     def run(*command: str | Path) -> None:
         subprocess.run(command, cwd=root, check=True)
@@ -47,6 +58,8 @@ def build(root: Path, target: Path) -> None:
         run(tools / "bin/python", "tools/production.py", tools / "wheel")
         run(sys.executable, "-m", "venv", target)
         add(target, "--require-hashes", "-r", "requirements/production.txt")
+        if with_rules:
+            add(target, "--require-hashes", "-r", "requirements/rules.txt")
         add(target, "--no-deps", *(tools / "wheel").glob("*.whl"))
     # The service user cannot write bytecode. A library may ship files for other Python versions, which fail.
     subprocess.run([target / "bin/python", "-m", "compileall", "-qq", target / "lib"], check=False)
@@ -127,6 +140,7 @@ def _link(link: Path, target: Path) -> None:
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--rollback", action="store_true", help="switch back to the previous build")
+    parser.add_argument("--rules", action="store_true", help="add the rules extra, which later builds retain")
     args = parser.parse_args()
     (ROOT / ".releases").mkdir(exist_ok=True)
     with (ROOT / ".releases/lock").open("w") as lock:
@@ -135,7 +149,7 @@ def main() -> None:
             if args.rollback:
                 roll_back(ROOT)
             else:
-                install(ROOT)
+                install(ROOT, partial(build, with_rules=args.rules))
         except subprocess.CalledProcessError as error:
             sys.exit(f"The build failed with exit code {error.returncode}. The installation is unchanged.")
     sys.stdout.write(

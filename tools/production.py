@@ -26,7 +26,7 @@ def production_config(root: Path) -> dict[str, Any]:
     project["dependencies"] = [
         line for line in project["dependencies"] if not line.startswith(SIMULATOR_LIBRARIES)
     ]
-    del project["optional-dependencies"], project["scripts"]["medmost-stand"]
+    del project["scripts"]["medmost-stand"]
     wheel.update(packages=["src/medmost"], exclude=["/src/medmost/cli/demo.py"])
     return config
 

@@ -103,6 +103,24 @@ def test_failed_upgrade_changes_nothing_and_a_successful_one_can_be_rolled_back(
         assert program.read_text() == "old"
 
 
+def test_rules_extra_is_installed_on_request_and_retained_by_later_builds(
+    tmp_path: Path, monkeypatch
+) -> None:
+    commands = []
+    monkeypatch.setattr(install.subprocess, "run", lambda command, **_: commands.append(command))
+    (tmp_path / ".releases").mkdir()
+
+    def installs_rules(**options) -> bool:
+        commands.clear()
+        install.build(tmp_path, tmp_path / ".releases/new", **options)
+        return any("requirements/rules.txt" in command for command in commands)
+
+    assert (installs_rules(), installs_rules(with_rules=True)) == (False, True)
+    (tmp_path / ".releases/old/lib/python3.11/site-packages/saxonche-13.1.1.dist-info").mkdir(parents=True)
+    (tmp_path / ".venv").symlink_to(".releases/old")
+    assert installs_rules()
+
+
 def test_build_made_under_a_strict_umask_is_accessible_to_all_users(tmp_path: Path) -> None:
     target = tmp_path / ".releases/build"
     run(

@@ -46,9 +46,14 @@ def imported_modules(source: bytes) -> Iterator[str]:
             yield node.module or ""
 
 
-def dependencies(wheel: Path) -> set[str]:
+def dependencies(wheel: Path, extra: str = "") -> set[str]:
     [distribution] = distributions(path=[str(wheel)])
-    return {canonicalize_name(Requirement(line).name) for line in distribution.requires or ()}
+    requirements = map(Requirement, distribution.requires or ())
+    return {
+        canonicalize_name(requirement.name)
+        for requirement in requirements
+        if requirement.marker is None or requirement.marker.evaluate({"extra": extra})
+    }
 
 
 def locked(name: str) -> dict[str, str]:
@@ -75,6 +80,12 @@ def test_production_lock_file_has_the_tested_versions_and_no_build_tools(wheel: 
     assert production.items() < locked("requirements/base.txt").items(), "run `make lock`"
     assert dependencies(wheel) <= production.keys(), "run `make lock`"
     assert not {"hatchling", "mimesis", "ruamel-yaml"} & production.keys()
+
+
+def test_rules_extra_is_optional_and_locked_to_the_tested_version(wheel: Path) -> None:
+    rules = locked("requirements/rules.txt")
+    assert dependencies(wheel, "rules") - dependencies(wheel) == rules.keys() == {"saxonche"}
+    assert rules.items() < locked("requirements/dev.txt").items(), "run `make lock`"
 
 
 @pytest.mark.slow

@@ -1,8 +1,9 @@
-"""Summarize rendered documents for `documents check`: rejections, values sent as text, and codes to map."""
+"""Summarize rendered documents for `documents check`: rejections, violations, and values to map to codes."""
 
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Sequence
 
 import orjson
 
@@ -10,7 +11,13 @@ from medmost.features.documents.cda.coder import UncodedValue
 from medmost.features.documents.cda.template_data import parent_oid
 from medmost.features.documents.dictionaries.own_codes import OwnCodes
 from medmost.features.documents.drafts import Draft
-from medmost.features.documents.schemas import ClinicLackCount, DocumentCheck, LackCount, TextCount
+from medmost.features.documents.schemas import (
+    ClinicLackCount,
+    DocumentCheck,
+    LackCount,
+    RuleViolation,
+    TextCount,
+)
 from medmost.translation import Message
 
 
@@ -22,12 +29,14 @@ class CheckSummary:
         self._valid = 0
         self._invalid = 0
         self._errors = Counter[tuple[str, str, Message]]()  # by clinic, data type and reason
+        self._violating = 0
+        self._violations: dict[tuple[str, Message], RuleViolation] = {}  # by edition and rule
         self._as_text = Counter[tuple[str, UncodedValue]]()
         self._names: dict[tuple[str, UncodedValue], str] = {}
         self._unmapped: set[tuple[str, UncodedValue]] = set()
 
-    def add(self, kind: str, draft: Draft) -> None:
-        """Count one record."""
+    def add(self, kind: str, draft: Draft, violations: Sequence[Message] = ()) -> None:
+        """Count one record. `violations` are the ministry's rules that its document violates."""
         clinic = parent_oid(draft.clinic) or ""
         entries = self._own_codes.of_clinic(draft.clinic)
         keys = set()
@@ -41,9 +50,19 @@ class CheckSummary:
         if draft.problems:
             self._invalid += 1
             self._errors.update({(clinic, kind, Message(error.ru, error.en)) for error in draft.problems})
-        else:
-            self._valid += 1
-            self._as_text.update(keys)
+            return
+        self._as_text.update(keys)
+        self._valid += not violations
+        self._violating += bool(violations)
+        for rule in violations:
+            first = RuleViolation(
+                kind=kind,
+                edition=draft.edition,
+                rule=rule.as_dict(),
+                records=0,
+                example=int(draft.number.set),
+            )
+            self._violations.setdefault((draft.edition, rule), first).records += 1
 
     def response(self) -> DocumentCheck:
         """Return the counts, with the most frequent causes of each clinic first."""
@@ -72,6 +91,8 @@ class CheckSummary:
             lacks_by_clinic=sorted(by_clinic, key=lambda row: (row.clinic, -row.records, row.why["en"])),
             as_text=sorted(as_text, key=lambda row: (row.clinic, -row.records)),
             codes=self._setting_lines(),
+            violating=self._violating,
+            violations=sorted(self._violations.values(), key=lambda row: (row.edition, -row.records)),
         )
 
     def _setting_lines(self) -> str:

@@ -8,6 +8,7 @@ from typing import Annotated
 
 import typer
 
+from medmost.domain.errors import Fatal
 from medmost.domain.limits import MAX_SIGNATURE_BYTES
 from medmost.features.documents.schemas import (
     CheckDocuments,
@@ -15,6 +16,7 @@ from medmost.features.documents.schemas import (
     DocumentFile,
     DocumentList,
     ListDocuments,
+    RuleViolation,
     ShowDocument,
     SignDocument,
     WrongUnit,
@@ -22,7 +24,7 @@ from medmost.features.documents.schemas import (
 from medmost.features.pairs.schemas import FindPairs
 from medmost.files.access import read_limited
 from medmost.i18n.formatting import describe_estimate
-from medmost.terminal.execute import fetch, run_and_confirm, run_and_print
+from medmost.terminal.execute import exit_for_error, fetch, finish, run_and_confirm, run_and_print
 from medmost.terminal.formatting import at, display_name, table
 from medmost.terminal.options import Clinic, Config, Json, Kind, Since, Until, days
 from medmost.terminal.output import err, lang, localized, out, print_localized
@@ -62,25 +64,45 @@ def list_(
 
 @app.command("check")
 def check(
-    kind: Annotated[str | None, typer.Argument(metavar="KIND", help="data type (default: all)")] = None,
+    kind: Annotated[
+        str | None, typer.Argument(metavar="KIND", help="data type (default: all that are sent)")
+    ] = None,
     config: Config = None,
     limit: Annotated[int, typer.Option(help="number of recent records to check per data type")] = 1000,
     json: Json = False,
 ) -> None:
-    """Check records for missing values that documents require.
+    """Check records for missing values, and their documents against the ministry's rules.
 
-    Also list the tests and units that are sent as text, and the clinics' codes to map. No document is stored
-    or sent. Exit with 1 if any required values are missing.
+    The rules of an edition are read from rules/NUMBER/ in the configuration. Also list the tests and units
+    that are sent as text, and the clinics' codes to map. No document is stored or sent. Exit with 1 if values
+    are missing, a rule is violated or a package of rules cannot be used.
     """
     run_and_print(config, CheckDocuments(kind=kind, limit=limit), json, show_missing_data)
+
+
+@app.command("templates")
+def templates(
+    directory: Annotated[Path, typer.Argument(metavar="DIR", help="a new directory for the copies")],
+    json: Json = False,
+) -> None:
+    """Copy the built-in document templates to a directory, as a starting point for your own."""
+    from medmost.features.documents.cda.editions import copy_builtin_templates
+
+    try:
+        copy_builtin_templates(directory)
+    except Fatal as error:
+        raise exit_for_error(error) from error
+    finish((0, {"directory": str(directory)}), json, lambda result: out.print(result["directory"]))
 
 
 @app.command("show")
 def show_(
     what: Annotated[str, typer.Argument(metavar="ID", help="document ID, or a data type if a key follows")],
     key: Annotated[str | None, typer.Argument(help="parts of the record's key, joined by |")] = None,
+    *,
     config: Config = None,
     file: Annotated[Path | None, typer.Option("--file", help="write the document to this file")] = None,
+    pair: Annotated[bool, typer.Option("--pair", help="the ID is a pair's, as in documents check")] = False,
     json: Json = False,
 ) -> None:
     """Print a document, or preview a record's document without sending it.
@@ -89,7 +111,10 @@ def show_(
     """
     if key is None and not what.isdecimal():
         raise typer.BadParameter(localized(_("specify either an ID, or KIND and KEY")))
-    request = ShowDocument(id=int(what)) if key is None else ShowDocument(kind=what, key=key)
+    if key is not None:
+        request = ShowDocument(kind=what, key=key)
+    else:
+        request = ShowDocument(pair=int(what)) if pair else ShowDocument(id=int(what))
     run_and_print(config, request, json, lambda response: _write_document(response, file))
 
 
@@ -151,9 +176,20 @@ def show_missing_data(response: DocumentCheck) -> None:
             valid=valid, invalid=invalid
         )
     )
+    if response.violating:
+        message = _("Other records, whose documents violate the ministry's rules: {count}")
+        print_localized(message.format(count=response.violating), style="red")
     clinics = {row.clinic for row in response.lacks_by_clinic} | {row.clinic for row in response.as_text}
     for clinic in sorted(clinics):
         _show_clinic(response, clinic)
+    for edition in dict.fromkeys(row.edition for row in response.violations):
+        _show_violations(edition, [row for row in response.violations if row.edition == edition])
+    for error in response.package_errors:
+        out.print(error[lang()], style="red")
+    if response.without_rules:
+        message = _("Not checked against the ministry's rules, because there is no package in: {folders}")
+        folders = ", ".join(f"rules/{number}/" for number in response.without_rules)
+        print_localized(message.format(folders=folders), style="yellow")
     if response.wrong_units:
         _show_wrong_units(response.wrong_units)
     for warning in response.warnings:
@@ -178,6 +214,15 @@ def _show_clinic(response: DocumentCheck, clinic: str) -> None:
             value = row.value or localized(_("not specified"))
             output.add_row(str(row.records), f"{row.name}: {value}" if row.name else value, row.dictionary)
         out.print(output)
+
+
+def _show_violations(edition: str, rows: list[RuleViolation]) -> None:
+    out.print()
+    print_localized(_("{kind}, edition {edition}").format(kind=display_name(rows[0].kind), edition=edition))
+    output = table(*localized(_("Records|Example (pair ID)|Violated rule")).split("|"))
+    for row in rows:
+        output.add_row(str(row.records), str(row.example), row.rule[lang()])
+    out.print(output)
 
 
 def _show_wrong_units(rows: list[WrongUnit]) -> None:

@@ -108,6 +108,7 @@ class ShowDocument(Request[DocumentFile]):
     id: int | None = None
     kind: str | None = None
     key: str = ""
+    pair: int | None = None  # the record to preview, instead of `kind` and `key`
     signer: str | None = None  # if set, a document of any other doctor (SNILS) is reported as missing
 
     def exit_code(self, response: DocumentFile) -> int:
@@ -151,12 +152,29 @@ class WrongUnit(Struct, kw_only=True):
     coded_as: str
 
 
+class RuleViolation(Struct, kw_only=True):
+    """The number of records whose documents violate one of the ministry's rules.
+
+    `example` is the pair ID of one of these records.
+    """
+
+    kind: str
+    edition: str
+    rule: LocalizedText
+    records: int
+    example: int
+
+
 class DocumentCheck(Struct, kw_only=True):
     """Validation results.
 
     `whole` is the number of records whose documents can be signed. `lacks` is sorted by descending frequency,
     and `lacks_by_clinic` and `as_text` by clinic first. `codes` contains the lines of `gosuslugi.remd.codes`
     to fill in, as TOML. `warnings` names the editions that citizens may not see.
+
+    `violating` is the number of complete records whose documents violate the ministry's rules.
+    `package_errors` explains why packages of rules cannot be used, and `without_rules` lists the editions
+    that have no package.
     """
 
     whole: int
@@ -167,6 +185,10 @@ class DocumentCheck(Struct, kw_only=True):
     as_text: list[TextCount] = []
     codes: str = ""
     wrong_units: list[WrongUnit] = []
+    violating: int = 0
+    violations: list[RuleViolation] = []
+    package_errors: list[LocalizedText] = []
+    without_rules: list[str] = []
 
 
 @operation("documents.check", Right.RECORDS)
@@ -177,7 +199,7 @@ class CheckDocuments(Request[DocumentCheck]):
     limit: int = 1000
 
     def exit_code(self, response: DocumentCheck) -> int:
-        return int(bool(response.lacking))
+        return int(bool(response.lacking or response.violating or response.package_errors))
 
 
 class Signed(Struct):

@@ -87,6 +87,19 @@ def builtin_editions() -> Mapping[str, Edition]:
     return load_editions()
 
 
+def copy_builtin_templates(target: Path) -> None:
+    """Copy the built-in templates to a new directory. Raise Fatal MM-CLI-FILE if that fails."""
+    try:
+        target.mkdir(parents=True)
+        for path, content in read_directory(BUILTIN_EDITIONS_DIR).items():
+            copy = target / path.relative_to(BUILTIN_EDITIONS_DIR)
+            copy.parent.mkdir(exist_ok=True)
+            copy.write_bytes(content)
+    except OSError as error:
+        message = _("cannot create the directory {path}: {reason}").format(path=target, reason=error.strerror)
+        raise Fatal("MM-CLI-FILE", message) from None
+
+
 def _load(number: str, roots: Sequence[Path], contents: Mapping[Path, bytes]) -> Edition:
     files = [file for root in roots if (file := root / number / "edition.yaml").is_file()]
     if not files:

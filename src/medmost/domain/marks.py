@@ -15,12 +15,15 @@ from medmost.domain.record import Correction, Fields
 from medmost.domain.values.moscow_time import MOSCOW
 
 RESULT: Final = "result"
+TITLE: Final = "title"
 CONCLUSION: Final = "conclusion"
 ROWS: Final = "observations"
 CRITICAL: Final = "критическ"
 """The start of every remark about a critical value."""
 HEADLINE: Final = "Внимание, критическое значение: "
 SPECIMEN: Final = "Биоматериал: "
+HEADING: Final = "Раздел: "
+SPECIMEN_NOTE: Final = "Примечание к биоматериалу"
 SUSCEPTIBILITIES: Final = frozenset(
     {
         "чувствителен",

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from typing import Final
 
+from msgspec.structs import replace
+
 from medmost.features.patients.schemas import Explanation
 from medmost.features.tasks.causes import CAUSES, GROUP_VISIT_ADVICE
 from medmost.i18n.labels import Choices, Label
@@ -69,6 +71,9 @@ _EXPLANATIONS: Final = {
         Label("Only the clinic can disclose it. Do not tell the citizen its contents."),
     ),
 }
+_RESTRICTED_BY_NAME: Final = Label(
+    "withheld from the patient: its title or a row names a test that a doctor must communicate in person"
+)
 VISIBLE_LABELS: Final = Choices(
     {
         "yes": Label("visible"),
@@ -83,6 +88,12 @@ VISIBLE_LABELS: Final = Choices(
 def explanation(code: str, since: float | None = None) -> Explanation:
     text, advice = ({"ru": label.text("ru"), "en": label.text("en")} for label in _EXPLANATIONS[code])
     return Explanation(code, text, advice, since)
+
+
+def restricted_by_name(since: float | None) -> Explanation:
+    """Return the explanation `restricted` for a result that has no listed code."""
+    text = {"ru": _RESTRICTED_BY_NAME.text("ru"), "en": _RESTRICTED_BY_NAME.text("en")}
+    return replace(explanation("restricted", since), text=text)
 
 
 def page_of(code: str) -> str:

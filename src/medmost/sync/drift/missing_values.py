@@ -11,6 +11,7 @@ from itertools import product
 from typing import Final
 
 from medmost.domain.identity import ATTRIBUTES
+from medmost.domain.marks import RESULT, TITLE
 from medmost.domain.record import BOTH, FieldKey, Retained, Side
 from medmost.domain.states import ABSENT, Missing
 from medmost.mapping.drift.classify import EXPECTED, LEARNED, MIN_RUN, source_paths
@@ -87,7 +88,8 @@ def _check_field(
     """Judge the losses at one path. `in_page` and `in_sample` are the clinics that still have the field."""
     loss = items[0].loss
     is_strict = key.side is Side.GOSUSLUGI or _identifies_patient(work, key)
-    is_protected = is_strict or _decides_withholding(key.side, loss)
+    may_release = any(_may_release(key, item) for item in items)
+    is_protected = is_strict or may_release or _decides_withholding(key.side, loss)
     if not is_strict and not (items := _apply_accepted(work, key, items)):
         return
     rate = load_profile(work, key[:2]).schema.emptyings.setdefault(key.field, ClearedCounts())
@@ -160,7 +162,9 @@ def _apply_accepted(work: UnitOfWork, key: FieldKey, items: list[LostValue]) -> 
 
 
 def _may_release(key: FieldKey, item: LostValue) -> bool:
-    return item.row.pair.side(key.side).restricted and _decides_withholding(key.side, item.loss)
+    may_name_test = (key.kind, key.field) == (RESULT, TITLE)
+    is_restricted = item.row.pair.side(key.side).restricted
+    return is_restricted and (may_name_test or _decides_withholding(key.side, item.loss))
 
 
 def _is_dropped_by_portal(work: UnitOfWork, key: FieldKey, items: list[LostValue]) -> bool:

@@ -11,7 +11,7 @@ from collections import Counter
 from collections.abc import Iterable
 from datetime import date
 
-from medmost.domain.marks import SPECIMEN, SUSCEPTIBILITIES, mentions
+from medmost.domain.marks import HEADING, SPECIMEN, SUSCEPTIBILITIES, mentions
 from medmost.domain.record import Doc
 from medmost.systems.fhir.datatypes import date_text, day_of, element, instant, is_partial, label, string
 from medmost.systems.fhir.graph import Graph, Normalized
@@ -109,7 +109,7 @@ def _add_headings(rows: list[ResultRow], title: str) -> list[str]:
     for row, path, name in zip(rows, paths, short, strict=True):
         row.name = name if counts[name] == 1 else _join([*(text for text, _ in path), row.name])
     headings = [text for text in dict.fromkeys(shared) if not mentions(title, text)]
-    return [f"Раздел: {_join(headings)}"] if headings else []
+    return [HEADING + _join(headings)] if headings else []
 
 
 def _measured(rows: list[ResultRow]) -> list[ResultRow]:

@@ -134,19 +134,19 @@ async def test_mutated_immunization_is_correct_withdrawn_or_held() -> None:
     }
     modifiers: list[Resource] = [
         MODIFIER,
-        {"isSubpotent": True},
+        {"isSubpotent": "true"},
         {"implicitRules": "urn:x"},
         {"refused": True},
     ]
     for _ in range(100):
         status = rng.choice(["completed", "completed", "not-done", "entered-in-error", None])
         date = rng.choice([*dates])
-        extra = rng.choice([*modifiers, *[{"isSubpotent": False}] * 4])
+        extra = rng.choice([*modifiers, {"isSubpotent": True}, *[{"isSubpotent": False}] * 4])
         holder = ref(rng.choice(REFERENCE_FORMS).format("Patient/p"))
         clinic = Clinic(
             patient(), immunization(status=status, occurrenceDateTime=date, patient=holder, **extra)
         )
-        if status in ("not-done", "entered-in-error"):
+        if status in ("not-done", "entered-in-error") or extra.get("isSubpotent") is True:
             assert (await clinic.record("vaccination", "i")).gone
         elif status is None or dates[date] is None or extra in modifiers:
             assert await clinic.held_for("vaccination", "i")

@@ -19,9 +19,10 @@ from medmost.systems.fhir.datatypes import (
 )
 from medmost.systems.fhir.graph import Graph, Normalized
 from medmost.systems.fhir.identifiers import CLINICS, INN, OGRN, SCHEDULE, current_identifier, put_first
+from medmost.systems.fhir.normalize.closed_actors import ends_before, has_closed_actor, is_closed
 from medmost.systems.fhir.normalize.owners import objects
 from medmost.systems.fhir.normalize.participants import is_vacant_role
-from medmost.systems.fhir.normalize.places import name_room, workplaces
+from medmost.systems.fhir.normalize.places import name_room, of_type, workplaces
 from medmost.systems.fhir.normalize.visit_actors import set_doctor_and_place
 from medmost.systems.fhir.terminology import SNOMED, system_name
 
@@ -51,6 +52,7 @@ def schedule(record: Normalized, graph: Graph) -> None:
         actors = elements(doc, "actor")
         name_room(actors, doc, graph)
         places = workplaces(actors, doc, graph)
+        _apply_closures(doc, actors, graph)
         doc["actor"] = sorted(actors, key=lambda actor: is_vacant_role(actor, doc, graph)) + places
     if horizon := period_days(element(doc, "planningHorizon")):
         doc["planningHorizon"] = horizon
@@ -62,6 +64,25 @@ def schedule(record: Normalized, graph: Graph) -> None:
             for c in elements(specialty, "coding")
             if str(c.get("code")).isdigit() and system_name(string(c, "system")) != SNOMED
         ]
+
+
+def _apply_closures(doc: Doc, actors: list[Doc], graph: Graph) -> None:
+    """Close a Schedule whose doctor, room or service is closed, or else put a working doctor first."""
+
+    def resolve(reference: Doc) -> Doc:
+        error_count = len(graph.errors)
+        target = graph.resolve(reference, doc)
+        del graph.errors[error_count:]  # an unreadable flag closes nothing
+        return target or {"resourceType": graph.type_of(reference, doc)}
+
+    if doc.get("active") is False or ends_before(doc.get("planningHorizon"), graph.today):
+        return
+    if has_closed_actor(doc, resolve, graph.today):
+        doc["active"] = False
+        return
+    doctors = of_type(actors, "Practitioner")
+    departed = [actor for actor in doctors if is_closed(resolve(actor), resolve, graph.today)]
+    actors.sort(key=departed.__contains__)
 
 
 def slot(record: Normalized, _graph: Graph) -> None:

@@ -33,7 +33,8 @@ _SYNONYMS = {"haemophilus influenzae": "гемофильная", "covid-19": "к
 def immunization(record: Normalized, graph: Graph) -> None:
     doc = record.doc = graph.terms.named(record.doc)
     is_placeholder = any("absent-unknown" in system for system, _ in codes(element(doc, "vaccineCode")))
-    if doc.get("status") in ("not-done", "entered-in-error") or is_placeholder:  # "no known immunizations"
+    is_void = doc.get("status") in ("not-done", "entered-in-error") or doc.get("isSubpotent") is True
+    if is_void or is_placeholder:  # "no known immunizations"
         record.withdrawn = True
         return
     if doc.get("status") != "completed":

@@ -5,7 +5,7 @@ from __future__ import annotations
 from medmost.domain.record import Doc
 from medmost.systems.fhir.datatypes import copied, element, elements
 from medmost.systems.fhir.graph import Graph
-from medmost.systems.fhir.normalize.references import identify, room_name
+from medmost.systems.fhir.normalize.references import identify, is_home, room_name
 
 
 def of_type(references: list[Doc], type_: str) -> list[Doc]:
@@ -16,7 +16,8 @@ def name_room(actors: list[Doc], container: Doc, graph: Graph) -> None:
     """Give an unnamed first Location, such as a building, the name of the room that follows it."""
     places = of_type(actors, "Location")
     for place in places[1:]:
-        is_room = "reference" in place and room_name(graph.resolve(place, container) or {})
+        location = (graph.resolve(place, container) if "reference" in place else None) or {}
+        is_room = room_name(location) or is_home(location)
         if is_room and not places[0].get("display"):
             places[0]["display"] = place["display"]
 

@@ -13,6 +13,7 @@ from medmost.systems.fhir.identifiers import belongs_to, current_identifier, val
 from medmost.systems.fhir.normalize.patient import current_policy, survivor
 
 _ROOM_WORD = re.compile(r"\b(кабинет|каб|room)(?![^\W\d])", re.IGNORECASE)
+_AT_HOME = "На дому"
 
 
 def identify_all(resource: Doc, graph: Graph) -> list[str]:
@@ -75,8 +76,20 @@ def identify(reference: Doc, container: Doc, graph: Graph, expected_type: str = 
         if type_ == "Practitioner" and "name" in reference:
             family, given = name_parts(current_name(target, graph.today) or {})
             reference["name"] = [{"use": "official", "family": family, "given": given}]
-        if type_ == "Location" and not reference.get("display") and (room := room_name(target)):
+        if type_ == "Location" and is_home(target):
+            reference["display"] = _home_name(string(reference, "display") or string(target, "name"))
+        elif type_ == "Location" and not reference.get("display") and (room := room_name(target)):
             reference["display"] = room
+
+
+def is_home(location: Doc) -> bool:
+    """Return whether a Location is the patient's residence."""
+    return any(entry.get("code") == "PTRES" for _, entry in descendants(location.get("type")))
+
+
+def _home_name(stated: str) -> str:
+    """Return the room of a house call. Any other name is omitted, because it may be a shared address."""
+    return stated if _AT_HOME.casefold() in stated.casefold() else _AT_HOME
 
 
 def room_name(location: Doc) -> str:

@@ -14,7 +14,7 @@ from medmost.systems.fhir.graph import Graph, Normalized
 from medmost.systems.fhir.identifiers import value_of
 from medmost.systems.fhir.normalize.participants import is_vacant_role, name_doctor
 from medmost.systems.fhir.normalize.places import name_room, of_type, workplaces
-from medmost.systems.fhir.normalize.references import business_identifier, identify
+from medmost.systems.fhir.normalize.references import business_identifier, identify, is_home
 from medmost.systems.fhir.normalize.visit_roles import Role, is_main, role_of
 
 
@@ -107,6 +107,13 @@ def _place(actors: list[Doc], scheduled: list[Doc], doc: Doc, graph: Graph) -> l
     """Name the room of a visit, and return its implied Location if it has none of its own."""
     name_room(actors, doc, graph)
     own = of_type(actors, "Location")[:1]
+    for home in (
+        place for place in own if not _identifier(place) and is_home(graph.resolve(place, doc) or {})
+    ):
+        others = [actor for actor in actors if actor is not home]
+        clinics = [*of_type(others, "Location"), *scheduled, *workplaces(others, doc, graph)]
+        if clinic := next(filter(_identifier, clinics), None):  # the clinic that sends the doctor
+            home["identifier"] = clinic["identifier"]
     implied = [] if own else [*workplaces(actors, doc, graph), *scheduled][:1]
     names_only_clinic = [place for place in own if "reference" not in place and not place.get("display")]
     for place in (*implied, *names_only_clinic):

@@ -1,0 +1,72 @@
+"""Decide whether a Schedule's doctor, room or service still takes bookings.
+
+Only an explicit flag closes anything. The functions read raw resources, which `resolve` provides.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Callable
+from contextlib import suppress
+from datetime import date
+
+from medmost.domain.record import Doc
+from medmost.systems.fhir.datatypes import UnreadableError, period_days
+from medmost.systems.fhir.normalize.owners import objects
+from medmost.systems.fhir.normalize.references import room_name
+
+Resolve = Callable[[Doc], Doc]
+"""Returns the target of a reference, or only its `resourceType` if it cannot be read."""
+
+
+def has_closed_actor(schedule: Doc, resolve: Resolve, today: str) -> bool:
+    """Return whether all doctors of a Schedule are closed, or all of its rooms, other places or services."""
+    actors = [resolve(reference) for reference in objects(schedule.get("actor"))]
+    if not any(actor.get("resourceType") == "Location" for actor in actors):
+        working = [actor for actor in actors if not is_closed(actor, resolve, today)]
+        implied = (objects(actor.get("location")) for actor in working)
+        actors += [resolve(places[0]) for places in implied if len(places) == 1]
+    groups = defaultdict[str, list[bool]](list)
+    for actor in actors:
+        groups[_group_of(actor, actors, resolve)].append(is_closed(actor, resolve, today))
+    return any(all(flags) for group, flags in groups.items() if group)
+
+
+def is_closed(actor: Doc, resolve: Resolve, today: str) -> bool:
+    match actor.get("resourceType"):
+        case "Location":
+            return actor.get("status") in ("inactive", "suspended")
+        case "PractitionerRole":
+            person = _practitioner_of(actor, resolve)
+            is_inactive = actor.get("active") is False or person.get("active") is False
+            return is_inactive or ends_before(actor.get("period"), today)
+        case "Practitioner" | "HealthcareService":
+            return actor.get("active") is False
+    return False
+
+
+def _group_of(actor: Doc, actors: list[Doc], resolve: Resolve) -> str:
+    """Return the name of the actors that can replace each other, or "" if this one decides nothing."""
+    type_ = actor.get("resourceType")
+    if type_ == "Location":
+        with suppress(UnreadableError):
+            return "room" if room_name(actor) else "place"
+        return "place"
+    if type_ == "Practitioner":  # a Schedule that also names the doctor's position ends with that position
+        return "" if any(_practitioner_of(role, resolve) == actor for role in actors) else "doctor"
+    if type_ == "PractitionerRole":
+        is_vacant = "id" in actor and not actor.get("practitioner")
+        return "" if is_vacant else "doctor"
+    return "service" if type_ == "HealthcareService" else ""
+
+
+def _practitioner_of(role: Doc, resolve: Resolve) -> Doc:
+    return next((resolve(reference) for reference in objects(role.get("practitioner"))), {})
+
+
+def ends_before(period: object, day: str) -> bool:
+    """Return whether a Period has a valid last day that precedes `day`."""
+    with suppress(UnreadableError, ValueError):
+        for last_day in filter(None, (period_days(entry).get("end") for entry in objects(period))):
+            return date.fromisoformat(last_day).isoformat() < day
+    return False

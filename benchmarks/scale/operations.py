@@ -84,6 +84,7 @@ CALLS: Final = (
     Call("dictionaries.load", dictionaries=[_DICTIONARY]),
     Call("documents.show", id=s.DOCUMENT),
     Call("documents.check", limit=20),
+    Call("documents.disclosed", Phase.FULL_READS),
     Call("documents.list"),
     Call("documents.list registered", state="registered"),
     Call("documents.sign", id=s.DOCUMENT, signature=_signature),

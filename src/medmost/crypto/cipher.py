@@ -287,6 +287,10 @@ class Cipher:
         """Return the blind index of a value. Without the key, it reveals only whether values are equal."""
         return self._keys.blind(purpose, value)
 
+    def tag(self, purpose: str, value: str) -> str:
+        """Return 48 bits of a value's keyed hash. Like an erasure marker, it survives a key rotation."""
+        return self.erasure_marker(self.blind(purpose, value))
+
     def stable_index(self, index: bytes) -> bytes:
         """Return the inner layer of a blind index, which does not change when keys are rotated.
 

@@ -64,8 +64,8 @@ def _change(shown: Shown, statement: Statement) -> Change | None:
     if shown.conditions is not None and statement.conditions is not None:
         before = replace(before, rows=before.rows + shown.conditions)
         after = replace(after, rows=after.rows + statement.conditions)
-    if shown.notes is not None and statement.notes is not None:
-        before = replace(before, lines=before.lines + shown.notes)
+    if (notes := statement.still_shown(shown.notes)) is not None and statement.notes is not None:
+        before = replace(before, lines=before.lines + notes)
         after = replace(after, lines=after.lines + statement.notes)
     change = compare(before, after)
     return Change.CORRECTED if Change.CORRECTED in (change, shown.difference) else change or shown.difference

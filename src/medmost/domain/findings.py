@@ -43,6 +43,9 @@ class Statement(NamedTuple):
             have them, because release 0.8.0 stored none.
         notes: The digests of the lines of the notes on the specimens and the report, in order. They are
             compared only if both versions have them, because release 0.9.0 stored none.
+        hidden_notes: The digests that release 0.10.0 gave the notes on shared specimens. These notes are not
+            shown, so they are not findings. It is None if there are no notes, or if an earlier release has
+            worded the document.
     """
 
     findings: Findings
@@ -54,9 +57,19 @@ class Statement(NamedTuple):
     sole_organisms: Sequence[Sequence[str]] = ()
     conditions: tuple[bytes, ...] | None = None
     notes: tuple[bytes, ...] | None = None
+    hidden_notes: tuple[bytes, ...] | None = None
+
+    def still_shown(self, earlier_notes: tuple[bytes, ...] | None) -> tuple[bytes, ...] | None:
+        """Return the `notes` of an earlier statement without those that this one hides."""
+        if not (earlier_notes and self.hidden_notes):
+            return earlier_notes
+        hidden = set(self.hidden_notes).difference(self.notes or ())
+        return tuple(note for note in earlier_notes if note not in hidden)
 
     def agrees_with(self, other: Statement) -> bool:
-        details = ((self.facts, other.facts), (self.conditions, other.conditions), (self.notes, other.notes))
+        """Return whether a later statement has the same findings."""
+        notes = (other.still_shown(self.notes), other.notes)
+        details = ((self.facts, other.facts), (self.conditions, other.conditions), notes)
         has_same_details = all(None in both or both[0] == both[1] for both in details)
         return has_same_details and self.findings == other.findings
 

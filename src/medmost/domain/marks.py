@@ -24,6 +24,8 @@ HEADLINE: Final = "Внимание, критическое значение: "
 SPECIMEN: Final = "Биоматериал: "
 HEADING: Final = "Раздел: "
 SPECIMEN_NOTE: Final = "Примечание к биоматериалу"
+AT_THE_CLINIC: Final = "полный результат можно получить в медицинской организации"
+NOTE_NOT_SHOWN: Final = f"здесь не показано, {AT_THE_CLINIC}"
 SUSCEPTIBILITIES: Final = frozenset(
     {
         "чувствителен",
@@ -60,6 +62,12 @@ def mentions(text: str, phrase: str) -> bool:
         re.escape(word[:-1]) + r"\w{1,2}" if len(word) > 3 else re.escape(word) + r"\w?" for word in words
     )
     return all(re.search(rf"\b{pattern}\b", text.casefold()) for pattern in patterns)
+
+
+def shows_specimen_note(fields: Fields | None) -> bool:
+    """Return whether a conclusion that a connector has worded may have the text of a note on a specimen."""
+    lines = lines_of(fields or {})
+    return any(line.startswith(SPECIMEN_NOTE) and not line.endswith(NOTE_NOT_SHOWN) for line in lines)
 
 
 def with_correction(fields: Fields, correction: Correction | None) -> Fields:

@@ -85,6 +85,10 @@ class WaitReason(DescribedEnum):
         "unverified",
         _("the clinic's record is missing or older than before, and must be read again first"),
     )
+    REVIEW = (
+        "review",
+        _("the result has a note on its specimen, and must be read again after the upgrade"),
+    )
     BOUND = (
         "bound",
         _("the created record already belongs to another pair"),

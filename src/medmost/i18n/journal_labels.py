@@ -131,6 +131,7 @@ ACTION_LABELS: Final = Choices(
         "user_passkey": Label("Passkey added"),
         "user_passwd": Label("Password changed"),
         "user_role": Label("Role changed"),
+        "result_review": Label("Results reviewed after an upgrade"),
         "values_clean": Label("Leftover values deleted"),
         "webhook": Label("A system reported a change"),
     }

@@ -17,7 +17,7 @@ HIV_CODES: Final = (
 _LOOKALIKES: Final = str.maketrans(
     "АВЕКМНОРСТУХІΑΒΗΙUL_\N{ZERO WIDTH SPACE}",
     "ABEKMHOPCTYXIABHIИI  ",
-    "\N{SOFT HYPHEN}\N{ZERO WIDTH NON-JOINER}\N{ZERO WIDTH JOINER}\N{WORD JOINER}\N{ZERO WIDTH NO-BREAK SPACE}",
+    "\N{SOFT HYPHEN}\N{ZWNJ}\N{ZWJ}\N{WORD JOINER}\N{ZWNBSP}",
 )
 _JOINED: Final = "анти anti ат аг ab ag рнк днк rna dna ифа пцр pcr igg igm"
 """The words that laboratories join to the abbreviation without a space, on either side."""

@@ -186,7 +186,9 @@ class Clinic:
         portal.write = record_and_write  # type: ignore[method-assign]  # a spy
         systems: Any = {Side.GOSUSLUGI: portal, Side.EMIAS: self.system}
         options["normalized_kinds"] = frozenset({"result", "vaccination"})
-        async with memory_env(folder, compiled=MAPPINGS, systems=systems, **options) as app:
+        async with memory_env(
+            folder, compiled=options.pop("compiled", MAPPINGS), systems=systems, **options
+        ) as app:
             self.system.use_state(FhirState(app.database, app.context, DictionaryCache(), samples=True))
             if prepare is not None:
                 await prepare(app)

@@ -1,4 +1,4 @@
-"""Read FHIR resources as releases 0.8.0 and 0.9.0 did, and verify them after the upgrade."""
+"""Read FHIR resources as releases 0.8.0 to 0.10.0 did, and verify them after the upgrade."""
 
 from __future__ import annotations
 
@@ -7,6 +7,8 @@ import pytest
 from medmost.config.settings import AuditSettings
 from medmost.domain.findings import STATED
 from medmost.domain.record import Side
+from medmost.mapping import restrictions
+from medmost.sync.pairs import disclosures
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.sync.rereads.verification import Verification
 from medmost.systems.fhir import normalize
@@ -16,8 +18,29 @@ from support.memory.fhir_clinic import FILE, Clinic
 AUDIT = AuditSettings()
 
 
+def read_with_shared_notes(patch: pytest.MonkeyPatch) -> None:
+    """Show every Specimen's note, and read no names, methods or fasting status, as release 0.10.0 did."""
+    specimen_notes = context.specimen_notes
+    diagnostic_report = normalize._NORMALIZERS["DiagnosticReport"]
+
+    def without_hidden_notes(record, graph):
+        diagnostic_report(record, graph)
+        record.doc.get("medmost", {}).get(STATED, {}).pop("hidden_notes", None)
+        record.specimens.clear()
+
+    patch.setitem(normalize._NORMALIZERS, "DiagnosticReport", without_hidden_notes)
+    patch.setattr(
+        context, "specimen_notes", lambda tube, holder, *rest: specimen_notes(tube, holder or tube, *rest)
+    )
+    patch.setattr(context, "_distinguishing_methods", lambda _: {})
+    patch.setattr(context, "_fasting_status", lambda _: "")
+    patch.setattr(restrictions, "names_of_tests", lambda *_: [])
+    patch.setattr(disclosures, "shows_specimen_note", lambda _: False)
+
+
 def read_without_notes(patch: pytest.MonkeyPatch) -> None:
     """Omit repeated notes, notes on specimens and reports, and flags without a code, as release 0.9.0 did."""
+    read_with_shared_notes(patch)
     note_texts = observations.note_texts
     patch.setattr(observations, "note_texts", lambda resource: tuple(dict.fromkeys(note_texts(resource))))
     patch.setattr(observations, "_uncoded_flags", lambda _: [])

@@ -33,17 +33,29 @@ _TABLE_BY_PATH = {
 
 
 async def stored_marks(env: MemoryEnv) -> set[str]:
-    texts = await env.database.read(lambda tx: list(_columns(tx, env.context.cipher)))
-    return set(_MARK.findall("\n".join(texts)))
+    return set().union(*(await marks_by_table(env)).values())
 
 
-def _columns(tx: Transaction, cipher: Cipher) -> Iterator[str]:
-    """Yield the rows of all tables, and the plaintext of every column that a key rotation encrypts."""
+async def marks_by_table(env: MemoryEnv) -> dict[str, set[str]]:
+    found: dict[str, set[str]] = {}
+    for table, text in await env.database.read(lambda tx: list(_columns(tx, env.context.cipher))):
+        if marks := _MARK.findall(text):
+            found.setdefault(table, set()).update(marks)
+    return found
+
+
+def plain_rows(tx: Transaction) -> dict[str, list[Any]]:
+    """Return the rows of every table, as anyone who has only the database can read them."""
     catalog = "SELECT name FROM sqlite_master WHERE type = 'table'"
     if is_shared(tx):
         catalog = "SELECT CAST(tablename AS TEXT) FROM pg_tables WHERE schemaname = current_schema()"
-    for (table,) in tx.execute(catalog).fetchall():
-        yield from map(str, _select(tx, "*", table))
+    return {table: _select(tx, "*", table) for (table,) in tx.execute(catalog).fetchall()}
+
+
+def _columns(tx: Transaction, cipher: Cipher) -> Iterator[tuple[str, str]]:
+    """Yield the rows of all tables, and the plaintext of every column that a key rotation encrypts."""
+    for table, rows in plain_rows(tx).items():
+        yield from ((table, str(row)) for row in rows)
     for spec in reencrypt.TABLES:
         for column, label in spec.bodies.items():
             for body, patient, *names in _select(
@@ -53,7 +65,7 @@ def _columns(tx: Transaction, cipher: Cipher) -> Iterator[str]:
                     plain = cipher.decrypt(label, spec.row(cipher, names), patient, body)
                     if spec.table == "pair":
                         plain = compression.expand(tx, cipher, plain)
-                    yield str(zlib.decompress(plain) if spec.table == "document" else plain)
+                    yield spec.table, str(zlib.decompress(plain) if spec.table == "document" else plain)
 
 
 def _select(tx: Transaction, columns: str, source: str) -> list[Any]:

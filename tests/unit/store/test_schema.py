@@ -13,6 +13,7 @@ from alembic.config import Config
 from alembic.script import ScriptDirectory
 
 from medmost.domain.errors import Fatal
+from medmost.store.controls import result_review
 from medmost.store.schema import upgrade
 from support.older_states import older_state
 
@@ -78,6 +79,21 @@ def test_upgrade_counts_the_existing_documents(tmp_path: Path) -> None:
     with closing(sqlite3.connect(path)) as database:
         counts = dict(database.execute("SELECT state, number FROM tally WHERE what = 'document'"))
     assert counts == {"registered": 2, "unsigned": 1}
+
+
+@pytest.mark.parametrize(("kind", "is_reviewed"), [("result", True), ("visit", False)])
+def test_upgrade_starts_the_review_of_stored_results(tmp_path: Path, kind: str, is_reviewed: bool) -> None:
+    path = tmp_path / "state.db"
+    older_state(path, "0062")
+    with closing(sqlite3.connect(path)) as database, database:
+        required = [row[1] for row in database.execute("PRAGMA table_info(pair)") if row[3]]
+        insert = f"INSERT INTO pair ({', '.join(required)}) VALUES (:{', :'.join(required)})"  # noqa: S608  # column names
+        database.execute(insert, dict.fromkeys(required, 1) | {"kind": kind})
+        database.execute("INSERT INTO membership VALUES ('Observation-o', 'r')")
+    upgrade.upgrade(path, keep_copy=False)
+    with closing(sqlite3.connect(path)) as database:
+        assert result_review.position(database) == (result_review.Position() if is_reviewed else None)
+        assert database.execute("SELECT * FROM membership").fetchall() == [("Observation-o", "r", None)]
 
 
 def test_upgrade_is_aborted_if_backup_fails(tmp_path: Path) -> None:

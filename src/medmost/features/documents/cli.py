@@ -12,9 +12,11 @@ from medmost.domain.errors import Fatal
 from medmost.domain.limits import MAX_SIGNATURE_BYTES
 from medmost.features.documents.schemas import (
     CheckDocuments,
+    DisclosedDocuments,
     DocumentCheck,
     DocumentFile,
     DocumentList,
+    ListDisclosed,
     ListDocuments,
     RuleViolation,
     ShowDocument,
@@ -133,6 +135,28 @@ def _write(content: bytes, file: Path | None) -> None:
     file.touch(mode=0o600)
     file.write_bytes(content)
     out.print(str(file))
+
+
+@app.command("disclosed")
+def disclosed(config: Config = None, json: Json = False) -> None:
+    """List the registered documents to report to REMD's operator, because they disclose a withheld result.
+
+    They have a test of legal.in_person_services, or a note on a specimen that also serves a withheld result.
+    Exit with 1 if there are any.
+    """
+    run_and_print(config, ListDisclosed(), json, _show_disclosed)
+
+
+def _show_disclosed(response: DisclosedDocuments) -> None:
+    if not response.rows:
+        print_localized(_("No matching documents"))
+        return
+    reasons = {"test": _("a withheld test"), "note": _("a note on a shared specimen")}
+    output = table("ID", "РЭМД", *localized(_("Clinic|Contains")).split("|"))
+    for row in response.rows:
+        output.add_row(str(row.document), row.emdr_id or row.uid, row.clinic, localized(reasons[row.reason]))
+    out.print(output)
+    print_localized(_("Ask REMD's operator to withdraw these documents."))
 
 
 @app.command("sign")

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from typing import Literal
+
 from msgspec import Struct
 
 from medmost.operations.base import LocalizedText, Request, WriteOperation, operation
@@ -200,6 +202,35 @@ class CheckDocuments(Request[DocumentCheck]):
 
     def exit_code(self, response: DocumentCheck) -> int:
         return int(bool(response.lacking or response.violating or response.package_errors))
+
+
+DisclosureReason = Literal["test", "note"]
+
+
+class DisclosedDocument(Struct, kw_only=True):
+    """A document with a withheld test, or with a note on a specimen that also serves a withheld result.
+
+    `uid` is its `localUid`. `emdr_id` is empty if РЭМД has not confirmed its registration yet.
+    """
+
+    document: int
+    version: int
+    emdr_id: str
+    uid: str
+    clinic: str
+    reason: DisclosureReason
+
+
+class DisclosedDocuments(Struct):
+    rows: list[DisclosedDocument]
+
+
+@operation("documents.disclosed", Right.RECORDS)
+class ListDisclosed(Request[DisclosedDocuments]):
+    """List the registered documents that disclose a withheld result"""
+
+    def exit_code(self, response: DisclosedDocuments) -> int:
+        return int(bool(response.rows))
 
 
 class Signed(Struct):

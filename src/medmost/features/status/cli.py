@@ -110,6 +110,13 @@ def _print_excluded(result: Status) -> None:
             "If the service is stopped, run medmost sync"
         )
         print_localized(message.format(kinds=", ".join(kinds)), style="yellow")
+    for counts in result.kinds.values():
+        if counts.reviewed is not None:
+            message = _(
+                "Stored results are being reviewed after the upgrade: {checked} of {total}. "
+                "If the service is stopped, run medmost sync"
+            )
+            print_localized(message.format(checked=counts.reviewed, total=counts.pairs), style="yellow")
 
 
 def _print_connection(connection: Connection, code: str | None = None) -> None:

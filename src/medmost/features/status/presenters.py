@@ -85,6 +85,7 @@ class KindView(msgspec.Struct, frozen=True, kw_only=True):
     percent: str
     behind: int
     connecting: bool
+    is_under_review: bool
     has_disconnected: bool
     held: list[tuple[str, str, int]]  # state, label, count
     held_sum: int
@@ -182,8 +183,8 @@ def build_overview(
 def _is_everything_in_sync(status: Status) -> bool:
     """Return whether every kind has been polled recently, and nothing is held, queued or left to do."""
     has_work = status.tasks.open or status.tasks.waiting or any(structs.astuple(status.deliveries))
-    is_connecting = any(kind.connecting for kind in status.kinds.values())
-    return not (has_work or is_connecting) and all(
+    is_scanning = any(kind.connecting or kind.reviewed is not None for kind in status.kinds.values())
+    return not (has_work or is_scanning) and all(
         kind.level == _exchanged(kind) and kind.freshness_seconds is not None and not kind.stale
         for kind in status.kinds.values()
     )
@@ -365,6 +366,7 @@ def _kind_view(
         percent=_percent(in_sync, exchanged, lang),
         behind=status.behind,
         connecting=status.connecting,
+        is_under_review=status.reviewed is not None,
         has_disconnected=has_disconnected,
         held=held,
         held_sum=sum(count for _, _, count in held),

@@ -49,6 +49,7 @@ class KindStatus(Struct, kw_only=True):
     that make every create in their system search for a duplicate first. `not_connected` is the part of
     `withheld` whose clinic is not connected. If `not_connected_margin` is not 0, that number is an estimate
     with this likely error. `connecting` means that `withheld` may still include a connected clinic's records.
+    `reviewed` is the number of `pairs` that an unfinished review after an upgrade has checked.
     """
 
     stage: str
@@ -74,6 +75,7 @@ class KindStatus(Struct, kw_only=True):
     not_connected: int = 0
     not_connected_margin: int = 0
     connecting: bool = False
+    reviewed: int | None = None
 
 
 class Deliveries(Struct, kw_only=True):
@@ -164,12 +166,12 @@ class Status(Struct, kw_only=True):
 
 
 def is_in_sync(status: Status) -> bool:
-    """Return whether no delivery or clinic's connection is pending, and no pair is out of date or blocked.
+    """Return whether no delivery, connection or review is pending, and no pair is out of date or blocked.
 
     Conflicts, invalid records and foreign records are ignored, because they are expected to wait for an
     operator.
     """
-    if any(kind.connecting for kind in status.kinds.values()):
+    if any(kind.connecting or kind.reviewed is not None for kind in status.kinds.values()):
         return False
     no_deliveries = not any(structs.astuple(status.deliveries))
     return no_deliveries and not any(

@@ -7,6 +7,7 @@ from collections import Counter
 
 from medmost.app import App
 from medmost.domain.errors import Fatal
+from medmost.domain.marks import RESULT
 from medmost.domain.record import Side
 from medmost.features.common.service import resolve_kinds
 from medmost.features.links.bulk_import_service import link_waiting
@@ -20,6 +21,7 @@ from medmost.store.records import deliveries
 from medmost.sync.inbound.poll import PollResult
 from medmost.sync.remapping.end_dates import apply_end_dates
 from medmost.sync.rereads import connections
+from medmost.sync.rereads.result_review import ResultReview
 from medmost.systems.http.page_sizes import PageTimeout
 
 
@@ -56,6 +58,9 @@ async def _after_polling(app: App, poll_results: dict[tuple[Side, str], PollResu
     polled = [
         kind for (side, kind), result in poll_results.items() if side is Side.EMIAS and not result.error
     ]
+    if RESULT in polled and not app.engine.running:
+        review = ResultReview(app.engine.pollers[Side.EMIAS], app.verification)
+        poll_results[Side.EMIAS, RESULT].error = await review.run_for_command()
     for kind, error in (
         await app.verification.run_for_command(polled, in_service=app.engine.running)
     ).items():

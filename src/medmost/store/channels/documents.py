@@ -205,6 +205,12 @@ def awaits_registration(tx: Transaction, pair: int, made_from: int) -> bool:
     return tx.execute(query, (pair, made_from)).fetchone() is not None
 
 
+def is_unconfirmed(tx: Transaction, pair: int) -> bool:
+    """Return whether a record has a document that was sent, but is neither registered nor rejected."""
+    query = "SELECT 1 FROM document WHERE pair = ? AND state || '' = 'sent' LIMIT 1"
+    return tx.execute(query, (pair,)).fetchone() is not None
+
+
 def of_pair(tx: Transaction, cipher: Cipher, pair: int) -> list[StoredDocument]:
     """Return all documents of a record, oldest first."""
     return _read(tx, cipher, "WHERE pair = ? ORDER BY version, id", (pair,))

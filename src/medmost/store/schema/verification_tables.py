@@ -26,3 +26,11 @@ upcoming_appointment = Table(
     Column("day", INT64, nullable=False),
     Index("upcoming_appointment_day", "day"),
 )
+
+result_reread = Table(
+    "result_reread",  # see store.controls.result_review
+    metadata,
+    Column("pair", INT64, primary_key=True, autoincrement=False),
+    Column("rank", INT64, nullable=False),  # 0: the result was waiting to be sent
+    Index("result_reread_rank", "rank", "pair"),
+)

@@ -14,7 +14,7 @@ from medmost.store.controls import drift, task_notes
 from medmost.store.database import Database
 from medmost.store.history import clinic_activity, journal
 from medmost.store.leader import Leader, Leadership
-from medmost.store.records import deliveries, pairs
+from medmost.store.records import deliveries, pairs, slot_log
 from medmost.store.retention import DAY
 from medmost.store.timeouts import TimeoutGuard
 from medmost.store.transaction import Transaction
@@ -64,6 +64,7 @@ async def run_housekeeping(
         "causes": lambda tx: classify_next_batch(tx, context),
         "notes": lambda tx: task_notes.purge(tx, now - periods.decided * DAY),
         "expired_pairs": lambda tx: _purge_expired_pairs(tx, context.elapsed_time()),
+        "slot_log": lambda tx: slot_log.purge(tx, context.cipher, context.elapsed_time()),
         **{f"horizon.{kind}": partial(prune_batch, context=context, kind=kind) for kind in context.horizons},
         "journal": lambda tx: retention.purge_journal(tx, context.cipher, journal_cutoff),
         "retention": purge_old,

@@ -13,6 +13,7 @@ from medmost.store.records.pairs import PairRow
 from medmost.sync.drift.held_fields import must_wait
 from medmost.sync.drift.labels import missing_labels
 from medmost.sync.outbound.first_polls import FirstPolls
+from medmost.sync.pairs.disclosures import awaits_note_review
 from medmost.sync.pairs.owners import blocking_policy
 from medmost.sync.pairs.planning import Plan, plan_pair
 from medmost.sync.pairs.replan import replan
@@ -80,6 +81,10 @@ def defers_write(claim: Claim, plan: Plan, polls: FirstPolls) -> bool:
     # A reread suggests that the clinic has deleted or reverted the record (rule: rereads-need-evidence).
     if op == "create" and claim.row.pair.suspicion is not None:
         claim.postpone(MAX_WAIT_SECONDS, WaitReason.UNVERIFIED)
+        return True
+    # Release 0.10.0 has stored a note that may concern a withheld test (rule: own-notes-only).
+    if not plan.retracts and op != "delete" and awaits_note_review(claim.work, claim.row.pair):
+        claim.postpone(STAGE_RETRY_SECONDS, WaitReason.REVIEW)
         return True
     if plan.retracts or not _may_have_changed_unseen(claim, op, polls):
         return False

@@ -51,8 +51,10 @@ class ResultMarks:
 
     def details_digest(self, doc: Doc | None) -> bytes | None:
         """Return the digest of a document's findings together with its warnings and notes."""
-        statement = self.statement(doc)
-        return statement and digest([statement.findings, statement.conditions, statement.notes])
+        if (statement := self.statement(doc)) is None:
+            return None
+        is_reviewed = statement.hidden_notes is not None
+        return digest([statement.findings, statement.conditions, statement.notes, is_reviewed])
 
     def rendered(self, pair: Pair, reading: Reading) -> Reading:
         """Return a reading of the clinic's record in the form of `Pair.emias.current`."""
@@ -231,4 +233,5 @@ def _stated_by_connector(doc: Doc) -> Statement | None:
         sole_organisms=stated.get("sole_organisms", ()),
         conditions=msgspec.convert(stated.get("conditions"), tuple[bytes, ...] | None),
         notes=msgspec.convert(stated.get("notes"), tuple[bytes, ...] | None),
+        hidden_notes=msgspec.convert(stated.get("hidden_notes"), tuple[bytes, ...] | None),
     )

@@ -138,6 +138,7 @@ class Normalized:
     owner_count: int = 0  # the number of leading `related` resources that are not origins
     incomplete: bool = False  # a change without a timestamp has affected it, such as the deletion of a part
     quoted: list[Doc] = field(default_factory=list)  # other resources whose restrictions apply
+    specimens: set[str] = field(default_factory=set)  # the IDs of those that other results can share
     superseded: bool = False  # it is withdrawn because another record now contains it
     origins: dict[Lookup, list[Doc]] = field(default_factory=dict)  # the resources reached through each one
     error: MedmostError | None = None  # the failure of a resource that it needs

@@ -85,6 +85,8 @@ class GraphLoader:
             except Refused:  # the server rejects the whole type
                 if not _is_optional(group[0]):
                     raise
+            if type_ == "Slot":  # only visits refer to Slots
+                await self.log.add_used_slots(_schedules_of(group, graph))
             if type_ in (ORDER, *_ESSENTIAL_TYPES) and any(graph.loaded[lookup] for lookup in group):
                 await self.log.add_type(type_)
             elif type_ in _ESSENTIAL_TYPES and by == "id" and graph.deleted.isdisjoint(group):
@@ -113,7 +115,7 @@ class GraphLoader:
         first = batch[0]
         if (first.by, first.type) == ("deleted", "Slot"):  # clinics purge too many Slots to read each history
             lookups = {f"Slot/{lookup.value}": lookup for lookup in batch}
-            for slot, schedule in await self.log.schedules_with(lookups):
+            for slot, schedule in await self.log.last_schedules(lookups):
                 graph.loaded[lookups[slot]].append({"schedule": {"reference": schedule}})
             return []
         if first.by in ("identifier", "version", "deleted"):
@@ -220,3 +222,16 @@ def _is_optional(lookup: Lookup) -> bool:
     if lookup.by == "reference":
         return lookup.type == "PractitionerRole"
     return lookup.by not in ("origin", "beneficiary") and lookup.type not in (ORDER, "DiagnosticReport")
+
+
+def _schedules_of(slots: list[Lookup], graph: Graph) -> set[tuple[str, str]]:
+    """Return pairs of a Slot that was loaded by its ID, and its Schedule."""
+    return {
+        (f"Slot/{lookup.value}", f"Schedule/{target.id}")
+        for lookup in slots
+        if lookup.by in ("id", "deleted")
+        for slot in graph.loaded[lookup]
+        for reference in objects(slot.get("schedule"))
+        if (target := graph.target({"reference": str(reference.get("reference"))}))
+        and target.type == "Schedule"
+    }

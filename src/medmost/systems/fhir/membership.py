@@ -27,6 +27,7 @@ from medmost.systems.fhir.normalize.owners import (
     member_keys,
     ref_of,
 )
+from medmost.systems.fhir.read_log import RowStore
 from medmost.systems.isolation import attempt
 
 REPORT = "DiagnosticReport"
@@ -42,17 +43,11 @@ Inclusion = tuple[str, str]
 """The key of an Observation and the record ID of a report or a panel that includes it."""
 
 
-class MembershipStore(Protocol):
+class MembershipStore(RowStore, Protocol):
     """The storage of the index. Times are in seconds since 1970, on the server's clock."""
 
     async def add(self, inclusions: Collection[Inclusion]) -> set[Inclusion]:
         """Store inclusions, and return the new ones."""
-
-    async def remove_members(self, keys: Collection[str]) -> None: ...
-
-    async def by_members(self, keys: Collection[str]) -> set[Inclusion]: ...
-
-    async def by_owners(self, refs: Collection[str]) -> set[Inclusion]: ...
 
     async def position(self) -> dict[str, str]: ...
 

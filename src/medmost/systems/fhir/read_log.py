@@ -1,6 +1,7 @@
 """A persistent set of the resource types, Schedules, Slots and visits that this installation has read.
 
-It distinguishes resources that the server has stopped returning from those that it never had.
+It distinguishes resources that the server has stopped returning from those that it never had. The entries
+about Slots and visits expire when no booking can overlap them any more.
 """
 
 from __future__ import annotations
@@ -8,21 +9,42 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Collection, Mapping
 from datetime import UTC, datetime
-from typing import Protocol
+from typing import NamedTuple, Protocol
 
-HOURS_PER_WEEK = 7 * 24
+from medmost.domain.slot_log import HOURS_PER_WEEK, expiry_of_week
+
+Expiring = Mapping[tuple[str, str], float]
+"""Pairs of names, each with the Unix time after which it is deleted."""
 
 
 class RowStore(Protocol):
-    """The part of `membership.MembershipStore` that the log uses."""
+    """The storage of the log. `store.records.slot_log` describes the rows that expire."""
 
     async def add(self, inclusions: Collection[tuple[str, str]]) -> object: ...
+
+    async def add_expiring(self, rows: Expiring) -> None: ...
 
     async def remove_members(self, keys: Collection[str]) -> None: ...
 
     async def by_members(self, keys: Collection[str]) -> set[tuple[str, str]]: ...
 
     async def by_owners(self, refs: Collection[str]) -> set[tuple[str, str]]: ...
+
+    async def add_visits(self, visits: Expiring) -> None: ...
+
+    async def visits_in(self, slots: Collection[str]) -> set[str]: ...
+
+    async def add_used_slots(self, slots: Collection[tuple[str, str]]) -> None: ...
+
+    async def schedules_of_used(self, slots: Collection[str]) -> set[tuple[str, str]]: ...
+
+
+class LoggedSlot(NamedTuple):
+    name: str
+    schedule: str
+    start: datetime
+    expires_at: float
+    is_busy: bool
 
 
 class ReadLog:
@@ -50,7 +72,7 @@ class ReadLog:
         """Record pairs of a Schedule and one of its doctors."""
         await self._add_rows({(f"actor:{doctor}", schedule) for schedule, doctor in actors})
         joined = await self._join(actors, "week:")
-        await self._add_rows({(f"{doctor}|{week}", schedule) for schedule, doctor, week in joined})
+        await self._add_weeks({(f"{doctor}|", int(week), schedule) for schedule, doctor, week in joined})
 
     async def doctors_of(self, schedules: Collection[str]) -> set[str]:
         """Return the current and the former doctors of Schedules."""
@@ -62,14 +84,23 @@ class ReadLog:
         weeks = range(_week(since), _week(end) + 1)
         return await self._owners([f"{doctor}|{week}" for doctor in doctors for week in weeks])
 
-    async def add_slots(self, slots: Collection[tuple[str, str, datetime]]) -> None:
-        """Record each Slot with its Schedule and its start."""
-        weeks = {(schedule, str(_week(start))) for __, schedule, start in slots}
-        rows = {(f"{schedule}|{_hour(start)}", slot) for slot, schedule, start in slots}
-        rows |= {(_start_key(schedule, start), slot) for slot, schedule, start in slots}
-        await self._add_rows(rows | {(f"week:{week}", schedule) for schedule, week in weeks})
+    async def add_slots(self, slots: Collection[LoggedSlot]) -> None:
+        """Record each Slot with its Schedule, its start and whether it is busy."""
+        rows: dict[tuple[str, str], float] = {}
+        for slot in slots:
+            keys = (f"{slot.schedule}|{_hour(slot.start)}", _start_key(slot.schedule, slot.start))
+            rows |= {(key, slot.name): slot.expires_at for key in keys}
+        statuses = {_busy_key(slot.name, slot.start): slot for slot in slots}
+        await self._add_expiring(
+            rows | {(key, key): slot.expires_at for key, slot in statuses.items() if slot.is_busy}
+        )
+        freed = await self._owners([key for key, slot in statuses.items() if not slot.is_busy])
+        if self.store is not None:
+            await self.store.remove_members(freed)
+        weeks = {(slot.schedule, str(_week(slot.start))) for slot in slots}
+        await self._add_weeks({("week:", int(week), schedule) for schedule, week in weeks})
         joined = await self._join(weeks, "actor:")
-        await self._add_rows({(f"{doctor}|{week}", schedule) for schedule, week, doctor in joined})
+        await self._add_weeks({(f"{doctor}|", int(week), schedule) for schedule, week, doctor in joined})
 
     async def slots_in(self, schedules: Collection[str], since: datetime, end: datetime) -> set[str]:
         """Return the Slots that start in a period, which is extended to whole hours."""
@@ -78,14 +109,6 @@ class ReadLog:
 
     async def slots_at(self, schedules: Collection[str], start: datetime) -> set[str]:
         return await self._owners([_start_key(schedule, start) for schedule in schedules])
-
-    async def set_busy(self, slots: Mapping[tuple[str, datetime], bool]) -> None:
-        """Record whether each Slot, which is given with its start, is busy."""
-        keys = {_busy_key(slot, start): is_busy for (slot, start), is_busy in slots.items()}
-        await self._add([key for key, is_busy in keys.items() if is_busy])
-        freed = await self._owners([key for key, is_busy in keys.items() if not is_busy])
-        if self.store is not None:
-            await self.store.remove_members(freed)
 
     async def busy_at(self, slots: Collection[str], start: datetime) -> set[str]:
         """Return those of the Slots that begin at `start` and were last recorded as busy."""
@@ -97,13 +120,25 @@ class ReadLog:
         rows = await self.store.by_owners(slots) if self.store is not None else set()
         return {(slot, key.partition("|")[0]) for key, slot in rows}
 
-    async def add_visits(self, visits: Collection[tuple[str, str]]) -> None:
+    async def add_used_slots(self, slots: Collection[tuple[str, str]]) -> None:
+        """Record the Schedules of Slots that visits refer to. A past visit needs them after a purge."""
+        if self.store is not None:
+            await self.store.add_used_slots(slots)
+
+    async def last_schedules(self, slots: Collection[str]) -> set[tuple[str, str]]:
+        """Like `schedules_with`, but also for the Slots of visits whose other entries have expired."""
+        known = await self.schedules_with(slots)
+        expired = set(slots) - {slot for slot, __ in known}
+        return known | (await self.store.schedules_of_used(expired) if self.store is not None else set())
+
+    async def add_visits(self, visits: Expiring) -> None:
         """Record pairs of an Appointment and one of its Slots."""
-        await self._add_rows({(f"visit:{slot}", visit) for visit, slot in visits})
+        if self.store is not None:
+            await self.store.add_visits(visits)
 
     async def visits_in(self, slots: Collection[str]) -> set[str]:
         """Return the Appointments that have used any of the Slots."""
-        return await self._owners([f"visit:{slot}" for slot in slots])
+        return await self.store.visits_in(slots) if self.store is not None else set()
 
     async def _join(self, pairs: Collection[tuple[str, str]], prefix: str) -> list[tuple[str, str, str]]:
         """Extend each pair with its Schedule's recorded doctors or weeks. Either can be read first."""
@@ -120,6 +155,16 @@ class ReadLog:
     async def _add_rows(self, rows: set[tuple[str, str]]) -> None:
         if self.store is not None:
             await self.store.add(rows)
+
+    async def _add_weeks(self, rows: set[tuple[str, int, str]]) -> None:
+        """Record a prefix followed by a week for each Schedule."""
+        await self._add_expiring(
+            {(f"{prefix}{week}", schedule): expiry_of_week(week) for prefix, week, schedule in rows}
+        )
+
+    async def _add_expiring(self, rows: Expiring) -> None:
+        if self.store is not None:
+            await self.store.add_expiring(rows)
 
     async def _owners(self, keys: list[str]) -> set[str]:
         rows = await self.store.by_members(keys) if self.store is not None else set()

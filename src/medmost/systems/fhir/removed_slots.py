@@ -2,26 +2,32 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from datetime import UTC, datetime, timedelta
+from functools import partial
+from itertools import chain
 from urllib.parse import urlencode
 
 import structlog
 
 from medmost.domain.errors import MedmostError
 from medmost.domain.record import Doc
+from medmost.domain.slot_log import MAX_VISIT
 from medmost.systems.error_mapping import may_be_rejection
+from medmost.systems.fhir.bundles import member
 from medmost.systems.fhir.client import UNSUPPORTED, FhirClient
-from medmost.systems.fhir.datatypes import UnreadableError, descendants, instant
+from medmost.systems.fhir.datatypes import UnreadableError, day_of, descendants, instant
 from medmost.systems.fhir.graph import parse_reference
+from medmost.systems.fhir.normalize.closed_actors import ends_before, has_closed_actor
 from medmost.systems.fhir.normalize.owners import objects
 from medmost.systems.fhir.normalize.visit_roles import Role, role_of
 from medmost.systems.fhir.read_log import ReadLog, whole_hours
 from medmost.systems.http.repeats import immediate_repeats
+from medmost.systems.isolation import may_concern_one_record
 
 log = structlog.get_logger()
-MAX_VISIT = timedelta(hours=8)
 MAX_CONSULTATION = timedelta(hours=1)
 """A longer visit may be a stay, during which the doctor sees other patients."""
 MAX_PAGES = 3
@@ -45,16 +51,72 @@ class RemovedSlots:
         self._read_log = read_log
         self._until = until
         self._fetched = fetched
+        self._missing = defaultdict[str, set[str]](set)  # the IDs that a search has not found, by type
+
+    async def bookable(self, slots: list[Doc]) -> list[Doc]:
+        """Return the Slots that are not removed, and that do not start after their Schedule's horizon."""
+        found = []
+        for slot in await self.exclude_from(slots):
+            horizons = (schedule.get("planningHorizon") for schedule in await self._targets(slot, "Schedule"))
+            if not any(ends_before(horizon, day_of(str(slot.get("start")))) for horizon in horizons):
+                found.append(slot)
+        return found
 
     async def exclude_from(self, slots: list[Doc]) -> list[Doc]:
-        """Return the Slots that are neither retracted nor in an inactive Schedule."""
+        """Return the Slots that are neither retracted nor in an inactive or closed Schedule."""
         schedules = await self._targets(slots, "Schedule")
-        inactive = {_reference_to(schedule) for schedule in schedules if schedule.get("active") is False}
+        await self._load_actors([schedule for schedule in schedules if schedule.get("active") is not False])
+        today = day_of(self._client.server_time.now().isoformat())
+        inactive = {
+            _reference_to(schedule)
+            for schedule in schedules
+            if schedule.get("active") is False
+            or has_closed_actor(schedule, partial(self._resolve, container=schedule), today)
+        }
         return [
             slot
             for slot in slots
             if slot.get("status") != RETRACTED and inactive.isdisjoint(self._references(slot, "Schedule"))
         ]
+
+    async def _load_actors(self, schedules: list[Doc]) -> None:
+        """Read the resources that can close these Schedules, and the people and places that they imply."""
+        actors = [schedule.get("actor") for schedule in schedules]
+        posts = [
+            *await self._readable(actors, "PractitionerRole"),
+            *await self._readable(actors, "HealthcareService"),
+        ]
+        await self._readable([actors, [post.get("practitioner") for post in posts]], "Practitioner")
+        places = [post.get("location") for post in posts if len(objects(post.get("location"))) == 1]
+        has_places = all(self._references(entry, "Location") for entry in actors)
+        await self._readable(actors if has_places else [actors, places], "Location")
+
+    async def _readable(self, value: object, type_: str) -> list[Doc]:
+        """Like `_targets`, but omit the resources that fail, because an unreadable flag closes nothing."""
+        try:
+            return await self._targets(value, type_)
+        except MedmostError as error:
+            if not may_concern_one_record(error):
+                raise
+            self._missing[type_] |= {name.partition("/")[2] for name in self._references(value, type_)}
+            return []
+
+    def _resolve(self, reference: Doc, container: Doc) -> Doc:
+        """Return the target of a reference among the resources that this write has read."""
+        literal = str(reference.get("reference") or "")
+        if (target := parse_reference(literal, self._client.bases)) is not None:
+            return self._fetched.get(f"{target.type}/{target.id}", {"resourceType": target.type})
+        contained = (
+            entry for entry in objects(container.get("contained")) if f"#{entry.get('id')}" == literal
+        )
+        value = member(reference, "identifier", "value")
+        identified = (
+            entry
+            for entry in self._fetched.values()
+            if value and entry.get("resourceType") == reference.get("type", "Practitioner")
+            if any(identifier.get("value") == value for identifier in objects(entry.get("identifier")))
+        )
+        return next(chain(contained, identified), {"resourceType": reference.get("type")})
 
     async def is_occupied(self, slot: Doc, booking: Doc, is_rival: Callable[[Doc], bool]) -> bool:
         """Return whether a booking of `slot` overlaps a visit to the same doctor whose Slot was removed."""
@@ -149,7 +211,10 @@ class RemovedSlots:
         """Return the existing resources of a type that a value refers to."""
         references = self._references(value, type_)
         ids = {reference.partition("/")[2] for reference in references - self._fetched.keys()}
-        await self._search(type_, "_id", ids)
+        ids -= self._missing[type_]
+        self._missing[type_] |= ids - {
+            str(entry.get("id")) for entry in await self._search(type_, "_id", ids)
+        }
         return [self._fetched[key] for key in sorted(references & self._fetched.keys())]
 
     async def _referrers(

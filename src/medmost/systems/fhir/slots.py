@@ -13,12 +13,13 @@ from functools import partial
 
 from medmost.domain.errors import Refused, Stale
 from medmost.domain.record import Doc, Side
+from medmost.domain.slot_log import expiry
 from medmost.systems.error_mapping import RemoteError, rejection_error, retry_later_error
 from medmost.systems.fhir.bundles import member
 from medmost.systems.fhir.client import PER_REQUEST, FhirClient
 from medmost.systems.fhir.datatypes import descendants, instant
 from medmost.systems.fhir.graph import Target, parse_reference
-from medmost.systems.fhir.read_log import ReadLog
+from medmost.systems.fhir.read_log import LoggedSlot, ReadLog
 from medmost.systems.fhir.removed_slots import DOCTOR_TYPES, RemovedSlots
 from medmost.translation import gettext as _
 
@@ -48,20 +49,20 @@ class Slots:
     async def record(self, resources: list[Doc]) -> None:
         """Record the Schedules and statuses of normalized Slots, and the doctors of normalized Schedules."""
         await self._log.add_slots_of(self._schedule_names([slot.get("schedule") for slot in resources]))
+        # The visit of a reservation always refers to its Slot, so only staff's Slots count as busy.
         slots = [
-            (f"Slot/{slot.get('id')}", f"Schedule/{schedule.id}", start)
+            LoggedSlot(
+                f"Slot/{slot.get('id')}",
+                f"Schedule/{schedule.id}",
+                start,
+                expires_at,
+                is_busy=slot.get("status") == "busy" and not _mark(slot, RESERVATION),
+            )
             for slot in resources
             for schedule in self._targets(slot.get("schedule"), "Schedule")
-            if (start := instant(slot.get("start")))
+            if (start := instant(slot.get("start"))) and (expires_at := self._expiry(slot))
         ]
         await self._log.add_slots(slots)
-        # The visit of a reservation always refers to its Slot, so only staff's Slots are needed.
-        marked_by_staff = {
-            (f"Slot/{slot.get('id')}", start): slot.get("status") == "busy" and not _mark(slot, RESERVATION)
-            for slot in resources
-            if (start := instant(slot.get("start")))
-        }
-        await self._log.set_busy(marked_by_staff)
         actors = [
             (f"Schedule/{schedule.get('id')}", f"{type_}/{doctor.id}")
             for schedule in resources
@@ -72,13 +73,19 @@ class Slots:
 
     async def record_visits(self, appointments: list[Doc]) -> None:
         """Record the Slots of the normalized Appointments that have not ended."""
-        visits = [
-            (f"Appointment/{appointment.get('id')}", f"Slot/{slot.id}")
+        visits = {
+            (f"Appointment/{appointment.get('id')}", f"Slot/{slot.id}"): expires_at
             for appointment in appointments
-            if not self._has_ended(appointment)
+            if not self._has_ended(appointment) and (expires_at := self._expiry(appointment))
             for slot in self._targets(appointment.get("slot"), "Slot")
-        ]
+        }
         await self._log.add_visits(visits)
+
+    def _expiry(self, resource: Doc) -> float | None:
+        """Return when the log's entries about a Slot or a visit expire, or None if they already have."""
+        times = [time.timestamp() for name in ("start", "end") if (time := instant(resource.get(name)))]
+        expires_at = expiry(max(times, default=0.0))
+        return expires_at if expires_at > self._client.server_time.now().timestamp() else None
 
     def _schedule_names(self, references: object) -> set[str]:
         """Return the literal references and the business identifiers, which outlast a deleted Schedule."""
@@ -95,7 +102,7 @@ class Slots:
         and without a meaning if the appointment is longer than the free ones.
         """
         removed = RemovedSlots(self._client, self._log, fetched, until)
-        slots = await removed.exclude_from(await self._candidates(appointment, schedules, until))
+        slots = await removed.bookable(await self._candidates(appointment, schedules, until))
         if not slots:
             return None
         taken = await self._taken([slot["id"] for slot in slots], appointment, owner, until)

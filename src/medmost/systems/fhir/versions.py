@@ -75,7 +75,9 @@ def version_of_undated_deletion(
     earlier = dropwhile(lambda entry: member(entry, "request", "method") != "DELETE", history)
     stamps = (instant(member(entry, "resource", "meta", "lastUpdated")) for entry in earlier)
     version = microseconds(max([requested_at, *filter(None, stamps)])) + MAX_TIE_BREAK
-    return max(version, stored.version + 1) if stored and stored.exists else version
+    if stored is None or not stored.exists:
+        return version
+    return max(version, stored.version + 1, (stored.modified_ms or 0) * 1000 + MAX_TIE_BREAK)
 
 
 def orders_deletion(version: int, stored: StoredVersion | None) -> bool:

@@ -224,3 +224,45 @@ async def test_signed_link_is_replaced_by_a_referral(query: str, is_public: bool
     fields = await read(presentedForm=[{"contentType": "application/pdf", "url": url}])
     assert fields["document_url"] == (url if is_public else None)
     assert ("в медицинской организации" in (fields["conclusion"] or "")) != is_public
+
+
+@pytest.mark.parametrize(
+    ("methods", "names"),
+    [
+        (("ИФА", "иммуноблот"), ["Антитела (ИФА)", "Антитела (иммуноблот)"]),
+        (("ИФА", None), ["Антитела (ИФА)", "Антитела"]),
+        (("ИФА", "ИФА"), ["Антитела", "Антитела"]),
+        (("ИФА", 7), ["Антитела (ИФА)", "Антитела"]),
+    ],
+)
+async def test_rows_with_the_same_name_get_their_methods(methods, names) -> None:
+    values = [
+        observation(id_, code={"text": "Антитела"}, valueString=id_, method=method and {"text": method})
+        for id_, method in zip("ab", methods, strict=True)
+    ]
+    single = observation(valueInteger=5, method={"text": "Гексокиназный"})
+    clinic = Clinic(patient(), *values, single, report("Observation/a", "Observation/b", "Observation/o"))
+    assert [row["name"] for row in (await clinic.fields("result", "r"))["observations"]] == [
+        *names,
+        "Глюкоза",
+    ]
+
+
+@pytest.mark.parametrize(
+    ("status", "text"),
+    [
+        ({"fastingStatusCodeableConcept": {"coding": [{"code": "NF"}]}}, "Кровь, не натощак"),
+        ({"fastingStatusCodeableConcept": {"text": "Натощак"}}, "Кровь, натощак"),
+        ({"fastingStatusDuration": {"value": 12, "code": "h"}}, "Кровь, 12 ч без еды"),
+        ({"fastingStatusCodeableConcept": {"coding": [{"code": "NG"}]}}, "Кровь"),
+        ({"fastingStatusCodeableConcept": {"text": "натощак, повтор ВИЧ"}}, "Кровь"),
+        ({"fastingStatusDuration": "12h"}, "Кровь"),
+    ],
+)
+async def test_fasting_status_is_stated_with_the_specimen(status, text) -> None:
+    blood = {"resourceType": "Specimen", "id": "u", "type": {"text": "Кровь"}, "collection": status}
+    clinic = Clinic(
+        patient(), blood, observation(valueInteger=9), report("Observation/o", specimen=[ref("Specimen/u")])
+    )
+    fields = await clinic.fields("result", "r")
+    assert (fields["conclusion"], fields["specimen"]) == (f"Биоматериал: {text}", "Кровь")

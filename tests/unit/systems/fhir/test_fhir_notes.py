@@ -1,4 +1,4 @@
-"""No comment on a result is dropped silently, and none about another person is shown."""
+"""No comment on a result is dropped silently, and none about another test or person is shown."""
 
 from __future__ import annotations
 
@@ -61,11 +61,58 @@ async def test_note_on_the_report(values: list[dict], expected: str) -> None:
         ({"note": TEXT}, False),
     ],
 )
-async def test_note_on_a_specimen_is_shown_only_to_its_patient(members: dict, is_shown: bool) -> None:
-    clinic = Clinic(patient(), patient("newborn"), SPECIMEN | members, report(specimen=[ref("Specimen/u")]))
+async def test_note_on_a_contained_specimen_is_shown_only_to_its_patient(
+    members: dict, is_shown: bool
+) -> None:
+    clinic = Clinic(
+        patient(), patient("newborn"), report(specimen=[ref("#u")], contained=[SPECIMEN | members])
+    )
     fields = await clinic.fields("result", "r")
     assert fields["conclusion"] == f"Примечание к биоматериалу: {TEXT if is_shown else NOT_SHOWN}"
     assert ("Klebsiella" in str((await clinic.record("result", "r")).doc)) == is_shown
+
+
+@pytest.mark.parametrize("holder", ["report", "observation", "panel"])
+@pytest.mark.parametrize(
+    "reference", [ref("Specimen/u"), {"identifier": {"system": "urn:tube", "value": "7"}}]
+)
+async def test_note_on_a_specimen_that_reports_can_share_is_never_shown(holder: str, reference: dict) -> None:
+    tube = SPECIMEN | {
+        "identifier": [{"system": "urn:tube", "value": "7"}],
+        "condition": [{"text": "Гемолиз"}],
+    }
+    clinic = Clinic(
+        patient(),
+        tube | {"subject": ref("Patient/p")},
+        observation(valueInteger=5, specimen=reference if holder == "observation" else None),
+        observation(
+            "panel", hasMember=[ref("Observation/o")], specimen=reference if holder == "panel" else None
+        ),
+        report("Observation/panel", specimen=[reference] if holder == "report" else None),
+    )
+    conclusion = (await clinic.fields("result", "r"))["conclusion"]
+    assert "Состояние биоматериала: Гемолиз" in conclusion
+    assert conclusion.endswith(f"Примечание к биоматериалу: {NOT_SHOWN}")
+    assert "Klebsiella" not in str((await clinic.record("result", "r")).doc)
+
+
+async def test_nothing_is_shown_of_an_order_an_encounter_or_a_device_but_its_name() -> None:
+    shared = {
+        "note": NOTES,
+        "reasonCode": [{"text": TEXT}],
+        "code": {"text": TEXT},
+        "subject": ref("Patient/p"),
+    }
+    links = {"basedOn": [ref("ServiceRequest/x")], "encounter": ref("Encounter/x")}
+    clinic = Clinic(
+        patient(),
+        *({"resourceType": type_, "id": "x"} | shared for type_ in ("ServiceRequest", "Encounter")),
+        {"resourceType": "Device", "id": "x", "modelNumber": "XN-1000", "note": NOTES},
+        observation(valueInteger=5, device=ref("Device/x"), **links),
+        report("Observation/o", **links),
+    )
+    assert (await clinic.fields("result", "r"))["device"] == "XN-1000"
+    assert "Klebsiella" not in str((await clinic.record("result", "r")).doc)
 
 
 @pytest.mark.parametrize("is_in_report", [True, False])
@@ -80,10 +127,15 @@ async def test_local_id_names_the_patient_only_within_the_report(is_in_report: b
 
 async def test_notes_on_the_specimens_of_a_panel_and_its_member() -> None:
     fields = await result(
-        SPECIMEN | {"type": {"text": "Кровь"}},
-        SPECIMEN | {"id": "v", "note": [{"text": "Гемолиз"}]},
-        observation("panel", hasMember=[ref("Observation/o")], specimen=ref("Specimen/u")),
-        observation(valueInteger=5, specimen=ref("Specimen/v")),
+        observation(
+            "panel",
+            hasMember=[ref("Observation/o")],
+            specimen=ref("#u"),
+            contained=[SPECIMEN | {"type": {"text": "Кровь"}}],
+        ),
+        observation(
+            valueInteger=5, specimen=ref("#u"), contained=[SPECIMEN | {"note": [{"text": "Гемолиз"}]}]
+        ),
         report("Observation/panel"),
     )
     assert fields["conclusion"].endswith(f"(Кровь): {TEXT}\nПримечание к биоматериалу (Глюкоза): Гемолиз")

@@ -438,7 +438,7 @@ async def test_only_visits_that_have_not_ended_are_recorded(tmp_path: Path) -> N
     ended = visit(clocks=("09:15",), id="b", start=past, end=past)
     async with Clinic(*offices(), *visit(), *ended).synchronized(tmp_path) as app:
         log = ReadLog()
-        log.store = StoredMemberships(app.database)
+        log.store = StoredMemberships(app.database, app.context.cipher)
         assert await log.visits_in(["Slot/s1-0900", "Slot/s1-0915"]) == {"Appointment/a"}
 
 

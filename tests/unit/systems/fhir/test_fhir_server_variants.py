@@ -11,6 +11,7 @@ from medmost.domain.record import Side
 from medmost.features.checks.connectivity import check
 from medmost.systems.fhir import client
 from medmost.systems.http.limits import request_purpose
+from medmost.systems.http.transport import HttpResponse
 from support.memory.fhir_clinic import (
     BOOKING,
     MAPPINGS,
@@ -138,9 +139,18 @@ async def test_restored_server_with_counters_gets_its_lost_visit_back(tmp_path, 
         assert starts == ["15:00", "12:00", "10:00"]
 
 
-async def test_report_that_is_stored_again_right_after_an_undated_deletion_returns(tmp_path):
-    clinic = clinic_with(report(conclusion="Норма"))
-    clinic.server.tick = timedelta(milliseconds=10)
+@pytest.mark.parametrize("gateway_seconds", [0, 40])
+async def test_report_that_is_stored_again_right_after_an_undated_deletion_returns(tmp_path, gateway_seconds):
+    clinic = Clinic(patient(), report(conclusion="Норма"), overlap=1.0 + gateway_seconds)
+    server = clinic.server
+    server.tick = timedelta(milliseconds=10)
+
+    def through_gateway(request):
+        response = server._handle(request)
+        date = (server.now + timedelta(seconds=gateway_seconds)).strftime("%a, %d %b %Y %H:%M:%S GMT")
+        return HttpResponse(response.status, {**response.headers, "Date": date}, response.body)
+
+    server.before = through_gateway
     async with clinic.synchronized(tmp_path) as app:
         clinic.server.remove("DiagnosticReport", "r")
         del clinic.server.deleted["DiagnosticReport"][0]["response"]["lastModified"]

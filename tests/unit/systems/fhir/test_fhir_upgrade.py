@@ -189,8 +189,9 @@ async def test_warning_after_the_upgrade_is_a_correction(tmp_path, is_signed) ->
 
 @pytest.mark.parametrize("is_signed", [False, True])
 async def test_notes_and_flags_of_a_delivered_result_are_no_correction(tmp_path, is_signed) -> None:
-    clinic = laboratory(SERUM | {"note": [{"text": "Пересдать"}]})
-    clinic.put(observation(valueInteger=7, interpretation=[{"text": "LL"}], note=[{"text": "R"}] * 2))
+    clinic = laboratory(SERUM)
+    own = {"specimen": ref("#u"), "contained": [SERUM | {"note": [{"text": "Пересдать"}]}]}
+    clinic.put(observation(valueInteger=7, interpretation=[{"text": "LL"}], note=[{"text": "R"}] * 2, **own))
     async with upgraded(clinic, tmp_path, read_without_notes) as app:
         if is_signed:
             sign_results(app)
@@ -207,11 +208,13 @@ async def test_notes_and_flags_of_a_delivered_result_are_no_correction(tmp_path,
 async def test_note_after_the_upgrade_corrects_a_signed_document(tmp_path) -> None:
     untyped = {"resourceType": "Specimen", "id": "u"}
     clinic = laboratory(untyped)
+    own = {"valueInteger": 7, "specimen": ref("#u")}
+    clinic.put(observation(contained=[untyped], **own))
     async with upgraded(clinic, tmp_path, read_without_notes) as app:
         sign_results(app)
         assert (await verify(clinic, app, "result"), len(app.gosuslugi.written("result"))) == (0, 1)
         for text, word in (("Пересдать", "дополнен"), ("Не пересдавать", "исправлен")):
-            clinic.put(untyped | {"note": [{"text": text}]})
-            assert await verify(clinic, app, "result") == 1
+            clinic.put(observation(contained=[untyped | {"note": [{"text": text}]}], **own))
+            await app.synchronize()
             assert conclusion(app).startswith(f"Результат {word}")
             assert conclusion(app).endswith(text)

@@ -5,13 +5,14 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping, Sequence
 from functools import partial
 
+from medmost.crypto.cipher import Cipher
 from medmost.domain.reasons import Reason, reasons_of
 from medmost.domain.record import Doc, Observation, Side, StoredVersion
 from medmost.domain.states import PairState, Presence
 from medmost.features.documents.dictionaries.loader import DictionaryCache
 from medmost.features.documents.dictionaries.model import Dictionary
 from medmost.store.database import Database
-from medmost.store.records import memberships, pairs
+from medmost.store.records import memberships, pairs, slot_log
 from medmost.store.records import refs as record_refs
 from medmost.store.transaction import Transaction
 from medmost.sync.matching.find_pair import is_for_other_patient
@@ -29,7 +30,7 @@ class FhirState:
         self._context = context
         self._cache = cache
         self._samples = samples
-        self.memberships = StoredMemberships(database)
+        self.memberships = StoredMemberships(database, context.cipher)
 
     async def dictionaries(self, oids: Collection[str]) -> dict[str, Dictionary]:
         loaded = await self._database.read(lambda tx: self._cache.get_many(tx, oids))
@@ -85,6 +86,18 @@ class FhirState:
 
         return await self._database.read(read)
 
+    async def without_erased(self, records: Sequence[Observation]) -> Sequence[Observation]:
+        def read(tx: Transaction) -> list[Observation]:
+            work = WorkingSet(tx, self._context)
+            patients = (self._context.map_observation(record).patient_index for record in records)
+            return [
+                record
+                for record, patient in zip(records, patients, strict=True)
+                if patient is None or not self._context.cipher.was_erased(patient) or work.linked(patient)
+            ]
+
+        return await self._database.read(read) if records and self._context.cipher.has_erasures else records
+
     def restricts(self, kind: str, doc: Doc) -> bool:
         return self._context.mappings[kind].read(Side.EMIAS, doc).restricted
 
@@ -111,14 +124,35 @@ def _is_unlinked(work: WorkingSet, header: Observation) -> bool:
 class StoredMemberships:
     """A `systems.fhir.membership.MembershipStore`. It writes only if there is something to change."""
 
-    def __init__(self, database: Database) -> None:
+    def __init__(self, database: Database, cipher: Cipher) -> None:
         self._database = database
+        self._cipher = cipher
 
     async def add(self, inclusions: Collection[tuple[str, str]]) -> set[tuple[str, str]]:
         new = set(inclusions) - await self.by_owners({owner for _, owner in inclusions})
         if new:
             await self._database.write(partial(memberships.add, inclusions=new))
         return new
+
+    async def add_expiring(self, rows: Mapping[tuple[str, str], float]) -> None:
+        if rows and (new := await self._database.read(partial(slot_log.missing, rows=rows))):
+            await self._database.write(partial(slot_log.add, rows=new))
+
+    async def add_visits(self, visits: Mapping[tuple[str, str], float]) -> None:
+        key = partial(slot_log.visit_key, self._cipher)
+        await self.add_expiring({(key(slot), visit): time for (visit, slot), time in visits.items()})
+
+    async def visits_in(self, slots: Collection[str]) -> set[str]:
+        return {visit for _, visit in await self.by_members(slot_log.visit_keys(self._cipher, slots))}
+
+    async def add_used_slots(self, slots: Collection[tuple[str, str]]) -> None:
+        rows = {(slot_log.used_key(self._cipher, slot), schedule) for slot, schedule in slots}
+        if new := rows - await self.by_members({key for key, _ in rows}):
+            await self._database.write(partial(memberships.add, inclusions=new))
+
+    async def schedules_of_used(self, slots: Collection[str]) -> set[tuple[str, str]]:
+        by_key = {slot_log.used_key(self._cipher, slot): slot for slot in slots}
+        return {(by_key[key], schedule) for key, schedule in await self.by_members(by_key)}
 
     async def remove_members(self, keys: Collection[str]) -> None:
         if keys:

@@ -9,11 +9,23 @@ from __future__ import annotations
 import re
 from collections import Counter
 from collections.abc import Iterable
+from contextlib import suppress
 from datetime import date
 
 from medmost.domain.marks import HEADING, SPECIMEN, SUSCEPTIBILITIES, mentions
 from medmost.domain.record import Doc
-from medmost.systems.fhir.datatypes import date_text, day_of, element, instant, is_partial, label, string
+from medmost.systems.fhir.datatypes import (
+    UnreadableError,
+    amount_text,
+    codes,
+    date_text,
+    day_of,
+    element,
+    instant,
+    is_partial,
+    label,
+    string,
+)
 from medmost.systems.fhir.graph import Graph, Normalized
 from medmost.systems.fhir.normalize.notes import specimen_notes
 from medmost.systems.fhir.normalize.observations import ResultRow, Specimen
@@ -39,6 +51,9 @@ _COUNT_WORD = re.compile(
     r"colony|count|количеств\w+|титр|концентрация|обсемен\w+|роста|микроорганизмов", re.IGNORECASE
 )
 _COUNT_UNIT = re.compile(r"cfu|кое", re.IGNORECASE)
+_FASTING = dict.fromkeys(("F", "16985007", "fasting", "натощак"), "натощак")  # HL7 table 0916 and SNOMED CT
+_FASTING |= dict.fromkeys(("NF", "440565004", "not fasting", "non-fasting", "не натощак"), "не натощак")
+_DURATION_UNITS = {"h": "ч", "ч": "ч", "min": "мин", "мин": "мин"}
 _NO_SPECIMEN = Specimen()
 
 
@@ -61,9 +76,15 @@ def read_specimen(reference: Doc, container: Doc, record: Normalized, graph: Gra
         stated_name(element(specimen, "type")) or string(reference, "display"),
         stated_name(element(element(specimen, "collection"), "bodySite")),
     )
-    full_name = ", ".join(filter(None, (name, "" if mentions(name, site) else site)))
+    full_name = ", ".join(
+        filter(None, (name, "" if mentions(name, site) else site, _fasting_status(collection)))
+    )
     is_contained = string(reference, "reference").startswith("#")
-    notes = specimen_notes(specimen, container if is_contained else specimen, record.doc, graph)
+    if not is_contained and (
+        stored := specimen.get("id") or ((target := graph.target(reference)) and target.id)
+    ):
+        record.specimens.add(str(stored))
+    notes = specimen_notes(specimen, container if is_contained else None, record.doc, graph)
     return Specimen(full_name, collected_at, stated, warnings_of(specimen, graph.terms), notes)
 
 
@@ -78,7 +99,38 @@ def add_context(rows: list[ResultRow], specimens: list[Specimen], title: str, ta
     """Complete the names of a report's rows, and return the lines that apply to all of them."""
     lines = _add_headings(rows, title)
     lines += _add_specimens(rows, specimens, title)
-    return lines + _add_dates(rows, taken_at)
+    methods = _distinguishing_methods(rows)
+    lines += _add_dates(rows, taken_at)
+    for row, method in methods.items():
+        row.name += f" ({method})"
+    return lines
+
+
+def _distinguishing_methods(rows: list[ResultRow]) -> dict[ResultRow, str]:
+    """Return the method of each row that has the name of a row with another method."""
+    methods = {row: next(filter(None, map(_method, (row, *row.ancestors))), "") for row in rows}
+    by_name: dict[str, set[str]] = {}
+    for row, method in methods.items():
+        by_name.setdefault(row.name, set()).add(method)
+    return {row: method for row, method in methods.items() if method and len(by_name[row.name]) > 1}
+
+
+def _method(row: ResultRow) -> str:
+    with suppress(UnreadableError):  # the method only completes a name, so it holds no result
+        return label(element(row.doc, "method"))
+    return ""
+
+
+def _fasting_status(collection: Doc) -> str:
+    """Return whether the patient had fasted. Free text is omitted, because other reports can share it."""
+    with suppress(UnreadableError):
+        concept = element(collection, "fastingStatusCodeableConcept")
+        stated = [code for _, code in codes(concept)] + [label(concept).casefold()]
+        if duration := element(collection, "fastingStatusDuration"):
+            unit = _DURATION_UNITS.get(string(duration, "code") or string(duration, "unit"))
+            return f"{amount_text(duration, 'fastingStatusDuration')} {unit} без еды" if unit else ""
+        return next((_FASTING[value] for value in stated if value in _FASTING), "")
+    return ""
 
 
 def _add_headings(rows: list[ResultRow], title: str) -> list[str]:

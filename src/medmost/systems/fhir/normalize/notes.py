@@ -5,10 +5,11 @@ from __future__ import annotations
 import re
 
 from medmost.domain.findings import digest, line_digests
+from medmost.domain.marks import NOTE_NOT_SHOWN, SPECIMEN_NOTE
 from medmost.domain.record import Doc
 from medmost.systems.fhir.datatypes import UnreadableError, element, elements, string
 from medmost.systems.fhir.graph import Graph
-from medmost.systems.fhir.normalize.observations import AT_THE_CLINIC, ResultRow, Specimen, note_texts
+from medmost.systems.fhir.normalize.observations import ResultRow, Specimen, SpecimenNotes, note_texts
 from medmost.systems.fhir.normalize.owners import objects
 from medmost.systems.fhir.normalize.specimen_conditions import rows_by_specimen, specimen_suffix
 
@@ -18,19 +19,23 @@ _NOT_SHOWN = ""
 """The placeholder for a note that cannot be shown. It has no wording, because its digest is stored."""
 
 
-def specimen_notes(specimen: Doc, container: Doc, report: Doc, graph: Graph) -> tuple[str, ...]:
-    """Return a Specimen's notes, or a placeholder if they may be about another person or are invalid.
+def specimen_notes(specimen: Doc, container: Doc | None, report: Doc, graph: Graph) -> SpecimenNotes:
+    """Return a Specimen's notes, or a placeholder if they may concern another test or person, or are invalid.
 
-    `container` is the resource in which the Specimen's local references are resolved.
+    `container` is the report or the Observation that contains the Specimen, or None if it is stored on its
+    own. Any report can refer to such a Specimen, including a restricted one that does not exist yet.
     """
     try:
-        if not (notes := note_texts(specimen)):
-            return ()
-        subject = element(specimen, "subject")
-        is_own = not subject or _is_patient_of(report, subject, container, graph)
+        notes = note_texts(specimen)
+        if notes and container is not None:
+            subject = element(specimen, "subject")
+            is_own = not subject or _is_patient_of(report, subject, container, graph)
+            notes = notes if is_own and specimen.get("status") != "entered-in-error" else (_NOT_SHOWN,)
     except UnreadableError:
-        return (_NOT_SHOWN,)
-    return notes if is_own and specimen.get("status") != "entered-in-error" else (_NOT_SHOWN,)
+        notes = (_NOT_SHOWN,)
+    if notes and container is None:
+        return SpecimenNotes((_NOT_SHOWN,), hidden=notes)
+    return SpecimenNotes(notes)
 
 
 def _is_patient_of(report: Doc, subject: Doc, container: Doc, graph: Graph) -> bool:
@@ -59,20 +64,29 @@ def _system_and_value(identifier: Doc) -> tuple[object, object]:
 def note_lines(report: Doc, rows: list[ResultRow], specimens: list[Specimen]) -> list[str]:
     """Return a paragraph for each specimen with notes, and one for the notes on the report."""
     users = _all_specimens(rows, specimens)
-    sections = [(f"биоматериалу{specimen_suffix(specimen, users)}", specimen.notes) for specimen in users]
-    sections.append(("результату", _report_notes(report)))
+    sections = [(SPECIMEN_NOTE + specimen_suffix(entry, users), entry.notes.shown) for entry in users]
+    sections.append(("Примечание к результату", _report_notes(report)))
     return [
-        f"Примечание к {subject}: "
-        + "\n".join(note or f"здесь не показано, {AT_THE_CLINIC}" for note in notes)
-        for subject, notes in sections
+        f"{heading}: " + "\n".join(note or NOTE_NOT_SHOWN for note in notes)
+        for heading, notes in sections
         if notes
     ]
 
 
 def note_digests(report: Doc, rows: list[ResultRow], specimens: list[Specimen]) -> list[bytes]:
     """Return the digests for `Statement.notes`. They are stored, so their form must not change."""
-    sections = sorted({(specimen.stated, specimen.notes) for specimen in _all_specimens(rows, specimens)})
-    sections.append(((), _report_notes(report)))
+    own = (specimen for specimen in _all_specimens(rows, specimens) if not specimen.notes.hidden)
+    sections = sorted({(specimen.stated, specimen.notes.shown) for specimen in own})
+    return _digests([*sections, ((), _report_notes(report))])
+
+
+def hidden_note_digests(rows: list[ResultRow], specimens: list[Specimen]) -> list[bytes]:
+    """Return the digests for `Statement.hidden_notes`. Release 0.10.0 stored the text or the placeholder."""
+    shared = (specimen for specimen in _all_specimens(rows, specimens) if specimen.notes.hidden)
+    return _digests([(specimen.stated, (*specimen.notes.hidden, _NOT_SHOWN)) for specimen in shared])
+
+
+def _digests(sections: list[tuple[tuple[str, ...], tuple[str, ...]]]) -> list[bytes]:
     return [
         digest([subject, line])
         for subject, notes in sections
@@ -84,7 +98,7 @@ def note_digests(report: Doc, rows: list[ResultRow], specimens: list[Specimen]) 
 def _all_specimens(rows: list[ResultRow], specimens: list[Specimen]) -> dict[Specimen, list[ResultRow]]:
     """Include a panel's specimen with notes, even if each member names its own portion of it."""
     panels = (panel for row in rows for panel in row.ancestors)
-    of_panels = [panel.specimen for panel in panels if panel.specimen and panel.specimen.notes]
+    of_panels = [panel.specimen for panel in panels if panel.specimen and panel.specimen.notes.shown]
     return rows_by_specimen(rows, [*specimens, *of_panels])
 
 

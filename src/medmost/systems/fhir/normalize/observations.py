@@ -8,9 +8,9 @@ from __future__ import annotations
 
 import re
 from dataclasses import dataclass, field
-from typing import Any
+from typing import Any, NamedTuple
 
-from medmost.domain.marks import CRITICAL
+from medmost.domain.marks import AT_THE_CLINIC, CRITICAL
 from medmost.domain.record import Doc
 from medmost.systems.fhir.datatypes import (
     UnreadableError,
@@ -31,7 +31,6 @@ from medmost.systems.fhir.normalize import vocabulary
 from medmost.systems.fhir.normalize.vocabulary import FINDINGS, INTERPRETATION_SYSTEM
 from medmost.systems.fhir.terminology import TESTS, Terminology, code_in, with_code_first
 
-AT_THE_CLINIC = "полный результат можно получить в медицинской организации"
 _FLAG_WORDS = {
     "N": "^(normal|норм|в норме)",
     "L": "low|низк|ниж",
@@ -53,13 +52,20 @@ _STATUS_REMARKS = {
 _CONSUMED = ("component", "hasMember", "dataAbsentReason", "referenceRange", "interpretation", "contained")
 
 
+class SpecimenNotes(NamedTuple):
+    """The result of `notes.specimen_notes`."""
+
+    shown: tuple[str, ...] = ()
+    hidden: tuple[str, ...] = ()  # the texts on a Specimen that other reports can share
+
+
 @dataclass(frozen=True)
 class Specimen:
     name: str = ""
     collected_at: str = ""
     stated: tuple[str, ...] = ()  # its type and body site in the source's own words
     warnings: tuple[tuple[str, str], ...] = ()  # see `specimen_conditions.warnings_of`
-    notes: tuple[str, ...] = ()  # see `notes.specimen_notes`
+    notes: SpecimenNotes = field(default_factory=SpecimenNotes)
 
 
 @dataclass(eq=False)

@@ -8,7 +8,7 @@ from collections.abc import Callable
 import msgspec
 
 from medmost.domain.findings import STATED
-from medmost.domain.marks import SUSCEPTIBILITIES, headline, marked_name
+from medmost.domain.marks import AT_THE_CLINIC, SUSCEPTIBILITIES, headline, marked_name
 from medmost.domain.record import Doc
 from medmost.systems.adapter.record import ADDED
 from medmost.systems.fhir.datatypes import (
@@ -36,9 +36,8 @@ from medmost.systems.fhir.normalize.context import (
     sole_organisms,
 )
 from medmost.systems.fhir.normalize.findings import facts_of, findings_of
-from medmost.systems.fhir.normalize.notes import note_digests, note_lines
+from medmost.systems.fhir.normalize.notes import hidden_note_digests, note_digests, note_lines
 from medmost.systems.fhir.normalize.observations import (
-    AT_THE_CLINIC,
     ResultRow,
     critical_remark,
     row_of,
@@ -98,6 +97,8 @@ def diagnostic_report(
             "context": context,
             "correction": correction,
         }
+        if (hidden := hidden_note_digests(rows, specimens)) or stated["notes"]:
+            stated["hidden_notes"] = msgspec.to_builtins(hidden)
         doc[ADDED] = {STATED: stated}
     remarks = _remark_lines(rows)
     lines += [*texts, *remarks.values(), *note_lines(source, rows, specimens)]

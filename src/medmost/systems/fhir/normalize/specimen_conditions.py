@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from medmost.domain.findings import digest
+from medmost.domain.marks import AT_THE_CLINIC
 from medmost.domain.record import Doc
 from medmost.systems.fhir.datatypes import codes, elements, label
-from medmost.systems.fhir.normalize.observations import AT_THE_CLINIC, ResultRow, Specimen
+from medmost.systems.fhir.normalize.observations import ResultRow, Specimen
 from medmost.systems.fhir.normalize.vocabulary import is_russian, stated_name
 from medmost.systems.fhir.terminology import Terminology
 

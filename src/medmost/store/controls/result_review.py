@@ -1,0 +1,81 @@
+"""The progress of the review of the results that a release up to 0.10.0 has stored.
+
+Migration 0063 starts the review, and `sync.rereads.result_review` runs it. A scan of the pairs fills the
+table `result_reread`, so that it never waits for the clinic's system.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import Final
+
+import msgspec
+
+from medmost.domain.marks import RESULT
+from medmost.domain.states import PairState, Presence
+from medmost.store import settings
+from medmost.store.records import pairs
+from medmost.store.transaction import Transaction, query_in
+
+SETTING: Final = "results.review"
+PAGE_SIZE: Final = 200
+
+
+class Position(msgspec.Struct, frozen=True, omit_defaults=True):
+    """The last pair ID of the scan. It first reads only the results that are waiting to be sent."""
+
+    after: int = 0
+    reads_all: bool = False
+    scanned: int = 0
+
+
+def position(tx: Transaction) -> Position | None:
+    """Return the position, or None if the scan has finished."""
+    stored = settings.setting(tx, SETTING)
+    return msgspec.json.decode(stored, type=Position) if stored else None
+
+
+def count_reviewed(tx: Transaction, total: int) -> int | None:
+    """Return how many of the `total` results are reviewed, or None if the review has finished."""
+    current = position(tx)
+    unread = int(tx.execute("SELECT COUNT(*) FROM result_reread").fetchone()[0])
+    if current is None and not unread:
+        return None
+    return max(0, (total if current is None else min(total, current.scanned)) - unread)
+
+
+def take_page(tx: Transaction, current: Position) -> list[int]:
+    """Advance the scan, and return the pairs that may have values or a copy."""
+    states = pairs.OPEN if current.reads_all else [PairState.BEHIND]
+    ids = pairs.ids_in_states(tx, [RESULT], states, PAGE_SIZE, after=current.after)
+    if len(ids) == PAGE_SIZE:
+        scanned = current.scanned + len(ids) if current.reads_all else 0
+        _save(tx, Position(ids[-1], current.reads_all, scanned))
+    elif current.reads_all:
+        end_scan(tx)
+    else:
+        _save(tx, Position(reads_all=True))
+    rows = query_in(tx, "SELECT id, state, g_presence FROM pair WHERE id IN (?…)", (), ids)
+    return [id_ for id_, state, copy in rows if state != PairState.NO_CONSENT or copy == Presence.HERE]
+
+
+def end_scan(tx: Transaction) -> None:
+    settings.delete(tx, SETTING)
+
+
+def add_rereads(tx: Transaction, ids: Iterable[int], current: Position) -> None:
+    query = "INSERT INTO result_reread (pair, rank) VALUES (?,?) ON CONFLICT DO NOTHING"
+    tx.executemany(query, [(id_, int(current.reads_all)) for id_ in ids])
+
+
+def next_rereads(tx: Transaction) -> list[int]:
+    query = "SELECT pair FROM result_reread ORDER BY rank, pair LIMIT ?"
+    return [id_ for (id_,) in tx.execute(query, (PAGE_SIZE,))]
+
+
+def finish_rereads(tx: Transaction, ids: Iterable[int]) -> None:
+    query_in(tx, "DELETE FROM result_reread WHERE pair IN (?…)", (), sorted(ids))
+
+
+def _save(tx: Transaction, following: Position) -> None:
+    settings.set_setting(tx, SETTING, msgspec.json.encode(following).decode())

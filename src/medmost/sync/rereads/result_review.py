@@ -1,0 +1,157 @@
+"""Correct the results that a release up to 0.10.0 has published, without waiting for a change at the clinic.
+
+Stored names need no request. A result is read again only if it shows a note on a specimen, or if it has a
+copy but no stored values. Each page is committed with its position, so the review resumes after a restart.
+Meanwhile, `sync.outbound` checks each result before it is sent.
+"""
+
+from __future__ import annotations
+
+from functools import partial
+from typing import Final
+
+from msgspec.structs import replace
+
+from medmost.domain.errors import MedmostError, Unusable
+from medmost.domain.marks import RESULT
+from medmost.domain.record import Observation, Pair, Side
+from medmost.domain.rollout.stages import Stage
+from medmost.domain.states import Presence
+from medmost.domain.visibility import is_on_display
+from medmost.mapping.restrictions import covers_hiv
+from medmost.store.controls import result_review, stages
+from medmost.store.records import pairs
+from medmost.store.transaction import Transaction
+from medmost.sync.commit import finish
+from medmost.sync.inbound.poll import Poller
+from medmost.sync.pairs.disclosures import has_unreviewed_note, restrict_by_name
+from medmost.sync.pairs.replan import replan
+from medmost.sync.pairs.unit_of_work import UnitOfWork
+from medmost.sync.rereads.verification import Verification
+from medmost.systems.contract import ComposesRecords
+from medmost.systems.http.limits import request_purpose
+from medmost.systems.retries import with_retries
+
+ACTION: Final = "result.review"
+PAUSE_SECONDS: Final = 0.1
+"""The time between two pages, in which the process's other writes do not wait."""
+SCAN_POLL_SECONDS: Final = 1.0
+IDLE_SECONDS: Final = 15.0
+
+
+class ResultReview:
+    """The two steps of the review. Each handles one page, and returns False if there is none."""
+
+    def __init__(self, poller: Poller, verification: Verification) -> None:
+        self._poller = poller
+        self._context = poller.context
+        self._database = poller.database
+        self._verification = verification
+        self._is_scanning = True
+        self._is_reading = False
+
+    def scan_delay(self) -> float:
+        return PAUSE_SECONDS if self._is_scanning else IDLE_SECONDS
+
+    def read_delay(self) -> float:
+        if self._is_reading:
+            return PAUSE_SECONDS
+        return SCAN_POLL_SECONDS if self._is_scanning else IDLE_SECONDS
+
+    async def scan_page(self) -> bool:
+        is_pending = await self._database.read(result_review.position) is not None
+        self._is_scanning = is_pending and RESULT in self._context.mappings
+        if self._is_scanning:
+            await self._database.write(self._check_names)
+            self._poller.wakeup.notify("deliver.gosuslugi")
+        return self._is_scanning
+
+    async def read_page(self) -> bool:
+        with self._verification.within_share():
+            return await self._read_page()
+
+    async def run_for_command(self) -> MedmostError | None:
+        """Finish the review, or return the error that has interrupted it."""
+        while await self.scan_page():
+            continue
+        try:
+            with request_purpose("audit"):
+                while await self._read_page():
+                    continue
+        except Unusable:
+            raise
+        except MedmostError as error:
+            return error
+        return None
+
+    def _check_names(self, tx: Transaction) -> None:
+        context = self._context
+        position = result_review.position(tx)
+        may_disclose = RESULT in context.normalized_kinds or covers_hiv(context.mappings[RESULT].rule)
+        if position is None or not may_disclose:
+            result_review.end_scan(tx)
+            return
+        work = UnitOfWork(tx, context, ACTION)
+        to_read = []
+        for row in work.open_pairs(result_review.take_page(tx, position)):
+            if restrict_by_name(context, row.pair):
+                replan(work, row)
+            if has_unreviewed_note(context, row.pair) or _has_copy_without_values(row.pair):
+                to_read.append(row.pair.id)
+        result_review.add_rereads(tx, to_read, position)
+        finish(work)
+
+    async def _read_page(self) -> bool:
+        self._is_reading = False  # an error is followed by the longer pause
+        if refs := await self._database.read(self._next_refs):
+            records = await self._read([ref for ref in refs.values() if ref])
+            await self._database.write(partial(self._finish_page, refs=refs, records=records))
+            self._poller.wakeup.notify("deliver.gosuslugi")
+            self._is_reading = True
+        return self._is_reading
+
+    def _next_refs(self, tx: Transaction) -> dict[int, str]:
+        """Return the clinic's record of each pair to read, or an empty ID if the pair no longer has one."""
+        ids = result_review.next_rereads(tx) if RESULT in self._context.mappings else []
+        if not ids or stages.stages(tx)[RESULT].stage == Stage.STOPPED:
+            return {}
+        rows = pairs.by_ids(tx, self._context.cipher, ids).values()
+        refs = {row.pair.id: row.pair.emias.ref or "" for row in rows if not row.pair.closed}
+        return dict.fromkeys(ids, "") | refs
+
+    async def _read(self, refs: list[str]) -> list[Observation]:
+        """Read and ingest records. Return those that a search has found."""
+        collector = self._verification.collector(RESULT)
+        system = self._poller.system
+        found: list[Observation] = []
+        try:
+            if refs and isinstance(system, ComposesRecords):
+                requested_at = self._context.clock.now()
+                found = await with_retries(partial(system.read_many, RESULT, refs))
+                await collector.add(found, requested_at)
+            await collector.read(sorted(set(refs) - {record.ref for record in found}))
+        finally:
+            await collector.finish()
+        return found
+
+    def _finish_page(self, tx: Transaction, refs: dict[int, str], records: list[Observation]) -> None:
+        """Withdraw the copies that may have a shared note and cannot be updated."""
+        marks = self._context.marks(RESULT)
+        statements = {record.ref: marks.statement(record.doc) for record in records}
+        ids = [id_ for id_, ref in refs.items() if (stated := statements.get(ref)) and stated.hidden_notes]
+        work = UnitOfWork(tx, self._context, ACTION)
+        for row in work.open_pairs(ids if self._context.kind(RESULT).is_remote(Side.GOSUSLUGI) else []):
+            source = row.pair.emias
+            if _has_copy_without_values(row.pair) and source.summary is not None:
+                # New wording counts as delivered. Without this digest, the copy's own content is compared.
+                source.summary = replace(source.summary, delivered_digest=None)
+                replan(work, row)
+        finish(work)
+        result_review.finish_rereads(tx, refs)
+
+
+def _has_copy_without_values(pair: Pair) -> bool:
+    """Return whether a copy is displayed although its consent has ended or its record is invalid."""
+    source = pair.emias
+    is_unread = source.presence == Presence.HERE and source.current is None
+    return is_unread and is_on_display(pair) and not source.restricted

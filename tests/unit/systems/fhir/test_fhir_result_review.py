@@ -1,0 +1,265 @@
+"""The upgrade corrects the results that release 0.10.0 has disclosed, and lists its registered documents."""
+
+from __future__ import annotations
+
+from contextlib import asynccontextmanager
+
+import pytest
+
+from medmost.domain.record import Side
+from medmost.domain.states import DocumentState
+from medmost.features.documents.disclosed_service import list_disclosed
+from medmost.features.documents.schemas import ListDisclosed
+from medmost.features.patients.records import explain_causes
+from medmost.features.status.collect import current_status
+from medmost.features.status.schemas import is_in_sync
+from medmost.mapping.load import with_in_person_services
+from medmost.store import settings
+from medmost.store.channels import documents
+from medmost.store.controls import result_review, safety_stops
+from medmost.store.records import pairs
+from medmost.sync.pairs.working_set import WorkingSet
+from medmost.sync.rereads.promises import stated_times
+from medmost.sync.rereads.result_review import ResultReview
+from medmost.sync.rereads.verification import Verification
+from support.console.server import app_of
+from support.documents.clinic import (
+    CHANNELS,
+    deliver,
+    load_dictionaries,
+    send_documents,
+    sign,
+    sign_all,
+    signature,
+    waiting,
+)
+from support.documents.fhir_laboratory import BLOOD, hemoglobin, laboratory, signed_report
+from support.fakes.remd import Register
+from support.memory.fhir_clinic import FILE, MAPPINGS, Clinic, coded, observation, ref
+from support.memory.fhir_upgrade import AUDIT, read_with_shared_notes, verify
+from support.memory.results import differences, withdraw_consent
+
+SECRET = "ИФА положительный, отправлен на иммуноблот"
+NOTE = {"note": [{"text": SECRET}]}
+LISTED = with_in_person_services(MAPPINGS, ["A26.06.049"])
+HIV = observation("hiv", code={"text": "Антитела к ВИЧ 1/2"}, valueString="обнаружены")
+HIV_SERVICE = coded("A26.06.049.001", "urn:oid:1.2.643.5.1.13.13.11.1070") | {"text": "Скрининг"}
+
+
+def clinic_with(*names: str) -> Clinic:
+    """Return a clinic with the ordinary result `r`, and these results."""
+    results = {
+        "panel": signed_report("Observation/o", "Observation/hiv"),
+        "shared": signed_report("Observation/o", specimen=[ref("Specimen/tube")]),
+        "alone": signed_report("Observation/o", specimen=[ref("Specimen/other")]),
+        "own": signed_report("Observation/o", specimen=[ref("#u")], contained=[BLOOD | NOTE]),
+        "withheld": signed_report(code=HIV_SERVICE, conclusion="Да", specimen=[ref("Specimen/tube")]),
+    }
+    clinic = laboratory()
+    clinic.put(HIV, *(BLOOD | NOTE | {"id": id_} for id_ in ("tube", "other")))
+    clinic.put(*(results[name] | {"id": name} for name in names))
+    return clinic
+
+
+@asynccontextmanager
+async def released(clinic: Clinic, folder, register: Register | None = None):
+    """Yield a medmost that reads as 0.10.0 did, and a function that upgrades it and returns the review."""
+
+    async def prepare(app) -> None:
+        if register is not None:
+            send_documents(app, folder, remd=register.at(folder))
+            register.connect(app)
+            await load_dictionaries(app)
+
+    async def upgrade() -> ResultReview:
+        patch.undo()
+        app.context.clock.skipped_seconds += 1
+        await app.database.write(lambda tx: settings.set_setting(tx, result_review.SETTING, "{}"))
+        clinic.server.requested_urls.clear()
+        return review_of(clinic, app)
+
+    options = {"channels": CHANNELS} if register else {}
+    times = stated_times(FILE.collections, FILE, AUDIT)
+    with pytest.MonkeyPatch.context() as patch:
+        read_with_shared_notes(patch)
+        async with clinic.synchronized(
+            folder, prepare, compiled=LISTED, stated_times=times, **options
+        ) as app:
+            yield app, upgrade
+
+
+def review_of(clinic: Clinic, app) -> ResultReview:
+    poller = app.engine.pollers[Side.EMIAS]
+    return ResultReview(poller, Verification(poller, FILE, clinic.system._settings, AUDIT))
+
+
+def copies(app) -> dict[str, str]:
+    docs = (app.gosuslugi.doc("result", id_) for id_ in app.gosuslugi.refs("result"))
+    return {doc["Номер документа"]: doc.get("Заключение") or "" for doc in docs}
+
+
+async def progress(app) -> int | None:
+    return (await current_status(app.engine)).kinds["result"].reviewed
+
+
+async def test_review_withdraws_hiv_rows_and_hides_shared_notes(tmp_path, monkeypatch) -> None:
+    monkeypatch.setattr(result_review, "PAGE_SIZE", 2)
+    clinic = clinic_with("panel", "shared", "own", "withheld")
+    async with released(clinic, tmp_path) as (app, upgrade):
+        before = copies(app)
+        assert (sorted(before), SECRET in before["shared"]) == (["own", "panel", "r", "shared"], True)
+        await upgrade()
+        steps = []
+        while await review_of(clinic, app).scan_page():  # each page follows a restart
+            steps.append(await progress(app))
+        assert (clinic.server.requested_urls, steps[0], steps[-1]) == ([], 0, 2)
+        await app.engine.run_until_idle(0)
+        assert sorted(copies(app)) == ["own", "r", "shared"]
+        assert not is_in_sync(await current_status(app.engine))
+
+        read = []
+        read_many = clinic.system.read_many
+        monkeypatch.setattr(
+            clinic.system, "read_many", lambda *call: read.extend(call[1]) or read_many(*call)
+        )
+        while await review_of(clinic, app).read_page():
+            continue
+        assert sorted(read) == ["own", "shared", "withheld"]
+        await app.synchronize()
+        after = copies(app)
+        assert (after["own"], after["r"]) == (before["own"], before["r"])
+        assert after["shared"] == before["shared"].replace(
+            SECRET, "здесь не показано, полный результат можно получить в медицинской организации"
+        )
+        assert (await progress(app), await app.database.read(safety_stops.active)) == (None, [])
+        assert (is_in_sync(await current_status(app.engine)), await differences(app)) == (True, [])
+
+
+async def test_operator_sees_that_the_name_was_the_reason(tmp_path) -> None:
+    async with clinic_with("panel", "withheld").synchronized(tmp_path, compiled=LISTED) as app:
+        status = await current_status(app.engine)
+
+        def explain(tx):
+            work = WorkingSet(tx, app.context)
+            rows = work.open_pairs(pairs.ids_in_states(tx, ["result"], ["withheld"], 9))
+            causes = explain_causes(app_of(app, tmp_path), work, rows, status)
+            return {row.pair.emias.ref: causes[row.pair.id] for row in rows}
+
+        causes = await app.database.read(explain)
+        assert {ref: (cause.code, "names a test" in cause.text["en"]) for ref, cause in causes.items()} == {
+            "panel": ("restricted", True),
+            "withheld": ("restricted", False),
+        }
+
+
+async def test_review_continues_after_an_outage_and_an_unreadable_record(tmp_path) -> None:
+    clinic = clinic_with("alone", "shared")
+    async with released(clinic, tmp_path) as (app, upgrade):
+        review = await upgrade()
+        server = clinic.server
+        server.before = lambda _: server.reject(400, "down")
+        assert await review.run_for_command() is not None
+        assert await progress(app) == 1
+        server.before = lambda request: server.reject(403, "no") if "alone" in request.url else None
+        assert await review.run_for_command() is None
+        await app.engine.run_until_idle(0)
+        assert (SECRET in copies(app)["shared"], await progress(app)) == (False, None)
+
+
+async def test_copies_without_a_consent_are_withdrawn_only_if_they_disclose(tmp_path) -> None:
+    clinic = clinic_with("panel", "shared", "own")
+    async with released(clinic, tmp_path) as (app, upgrade):
+        await withdraw_consent(app)
+        await app.synchronize()
+        assert await (await upgrade()).run_for_command() is None
+        await app.synchronize()
+        assert sorted(copies(app)) == ["own", "r"]
+
+
+async def test_note_on_a_shared_specimen_is_never_a_correction(tmp_path) -> None:
+    clinic = clinic_with("shared")
+    async with released(clinic, tmp_path) as (app, upgrade):
+        await (await upgrade()).run_for_command()
+        await app.synchronize()
+        clinic.put(BLOOD | NOTE, BLOOD | {"id": "tube", "note": [{"text": "Подтверждён"}]})
+        assert await verify(clinic, app, "result") == 0
+        assert [text.splitlines()[-1][:44] for text in copies(app).values()] == [
+            "Примечание к биоматериалу: здесь не показано"
+        ] * 2
+        assert "Результат" not in str(copies(app))
+        clinic.put(hemoglobin(150))
+        await app.synchronize()
+        assert all(text.startswith("Результат исправлен") for text in copies(app).values())
+
+
+async def test_edit_before_the_review_is_marked_only_for_its_own_change(tmp_path) -> None:
+    clinic = clinic_with("shared")
+    async with released(clinic, tmp_path) as (app, upgrade):
+        await upgrade()
+        clinic.put(clinic.server.records["DiagnosticReport"]["shared"] | {"conclusion": "Норма"})
+        await app.synchronize()
+        assert (copies(app)["shared"][:18], SECRET in copies(app)["shared"]) == ("Результат дополнен", False)
+
+
+async def test_registered_documents_get_no_new_version_and_are_listed(tmp_path) -> None:
+    clinic = clinic_with("panel", "shared", "alone", "own", "withheld")
+    clinic.put(BLOOD | {"collection": {"fastingStatusCodeableConcept": coded("NF")}})
+    register = Register()
+    async with released(clinic, tmp_path, register) as (app, upgrade):
+        await sign_all(app, tmp_path)
+        await register.work()
+        await deliver(app)
+        assert len(register.latest()) == 5
+        await (await upgrade()).run_for_command()
+        assert await verify(clinic, app, "result") == 0
+        await deliver(app)
+        assert await app.database.read(documents.count) == {DocumentState.REGISTERED: 5}
+
+        def records(tx, listed):
+            found = (documents.by_id(tx, app.context.cipher, row.document) for row in listed.rows)
+            return [document.contents.record["Номер документа"] for document in found]
+
+        for _ in range(2):
+            listed = await list_disclosed(app_of(app, tmp_path), ListDisclosed())
+            names = await app.database.read(lambda tx, listed=listed: records(tx, listed))
+            reasons = {name: row.reason for name, row in zip(names, listed.rows, strict=True) if row.emdr_id}
+            assert reasons == {"panel": "test", "shared": "note"}
+            await withdraw_consent(app)
+
+
+@pytest.mark.parametrize("is_signed", [False, True])
+async def test_waiting_documents_are_checked_before_they_are_sent(tmp_path, is_signed) -> None:
+    clinic = clinic_with("panel", "shared", "own")
+    register = Register()
+    async with released(clinic, tmp_path, register) as (app, upgrade):
+        for document in await waiting(app) if is_signed else ():
+            await sign(app, document, await signature(tmp_path, document.contents.file))
+        review = await upgrade()
+        if is_signed:
+            await deliver(app)  # the review has not reached them
+            await register.work()
+            assert len(register.latest()) == 1
+        await review.run_for_command()
+        app.context.clock.skipped_seconds += 61
+        await deliver(app)
+        unsigned = [document.contents.file.decode() for document in await waiting(app)]
+        assert sorted(SECRET in file for file in unsigned) == ([False] if is_signed else [False, False, True])
+        await sign_all(app, tmp_path)
+        await register.work()
+        files = [file.decode() for file in register.latest().values()]
+        assert (sorted(SECRET in file for file in files), "ВИЧ" in str(files)) == (
+            [False, False, True],
+            False,
+        )
+
+
+async def test_document_that_was_already_sent_gets_no_second_version(tmp_path) -> None:
+    clinic = clinic_with("shared")
+    register = Register()
+    async with released(clinic, tmp_path, register) as (app, upgrade):
+        await sign_all(app, tmp_path)
+        await (await upgrade()).run_for_command()
+        await register.work()
+        await verify(clinic, app, "result")
+        assert await app.database.read(documents.count) == {DocumentState.REGISTERED: 2}
+        assert await app.states("result") == {"level": 2}

@@ -67,19 +67,28 @@ class Register:
         settings = RemdSettings(
             url=ADDRESS, client_entity_id="5d1a6f0e", reply_to="https://clinic.example.org/remd"
         )
-        signer = make_signer("ecdsa", *map(str, ecdsa_files(folder)))
+        self.signer = make_signer("ecdsa", *map(str, ecdsa_files(folder)))
         return RemdClient(
             settings,
             SoapClient(REMD, ADDRESS, self, 5.0),
-            signer,
+            self.signer,
             Templates(),
             load_error_actions(),
         )
 
-    def connect(self, env: MemoryEnv, trusted: Sequence[bytes] = ()) -> None:
+    def connect(
+        self, env: MemoryEnv, trusted: Sequence[bytes] = (), templates: Templates | None = None
+    ) -> None:
         """Send callbacks to the endpoint of `env`. If `trusted` is set, the endpoint requires a signature."""
         self.endpoint = RemdEndpoint(
-            env.context, env.database, Templates(), load_error_actions(), lambda: None, trusted=trusted
+            env.context,
+            env.database,
+            templates or Templates(),
+            load_error_actions(),
+            lambda: None,
+            signer=self.signer,
+            client_entity_id="5d1a6f0e",
+            trusted=trusted,
         )
 
     async def close(self) -> None:

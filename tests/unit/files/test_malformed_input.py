@@ -33,8 +33,6 @@ from standardwebhooks import Webhook
 from medmost.domain.errors import MedmostError
 from medmost.domain.record import BOTH, Side
 from medmost.features.documents.dictionaries.readers import read_dictionaries
-from medmost.features.documents.remd.callbacks import RemdEndpoint
-from medmost.features.documents.remd.client import load_error_actions
 from medmost.features.links.consent_file import read_consents
 from medmost.features.links.row_validation import read_row
 from medmost.mapping import load_mappings
@@ -47,9 +45,10 @@ from medmost.systems.gosuslugi.esia_certificates import EsiaCertificates
 from medmost.systems.gosuslugi.token_check import Subject, TokenValidator
 from medmost.systems.http.calls import SystemResponse
 from medmost.systems.signing.certificates import read_certificate, read_key
-from medmost.systems.soap.envelope import IncomingCall, Templates, build_envelope, read_message
+from medmost.systems.soap.envelope import IncomingCall, build_envelope, read_message
 from medmost_stand.official import sample_responses
 from support.fakes.fer_hub import ANNA, CLINIC, V2, booking_env
+from support.fakes.remd import Register
 from support.journal_files import check, export_journal, sign
 from support.memory.app import memory_env
 
@@ -174,9 +173,11 @@ async def test_malformed_soap_requests_get_a_response(tmp_path: Path) -> None:
         for name in ("getDocumentFile", "registerDocumentResult")
     ]
     async with booking_env(tmp_path) as (env, hub):
-        register = RemdEndpoint(env.context, env.database, Templates(), load_error_actions(), lambda: None)
+        registry = Register()
+        registry.at(tmp_path)
+        registry.connect(env)
         for number, data in enumerate(inputs(*calls)):
-            endpoint = hub.endpoint if number % len(calls) < len(methods) else register
+            endpoint = hub.endpoint if number % len(calls) < len(methods) else registry.endpoint
             call = IncomingCall({"content-type": "text/xml"}, data, "127.0.0.1", asyncio.Event())
             response = await parse_or_reject(lambda d=endpoint, c=call: d(c), data)  # type: ignore[misc]
             assert response is not None, data

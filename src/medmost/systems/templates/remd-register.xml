@@ -1,5 +1,5 @@
-{# The registerDocument request to РЭМД. The element names are known. Their order, their grouping and the
-   CRC-32 checksum are assumed. Alternative checksums: by_doctor|adler32, by_doctor|digest("md5"). #}
+{# The registerDocument request to РЭМД. Its schema is not public, so the names, values and order of the elements
+   and the CRC-32 checksum are unconfirmed. Alternative checksums: by_doctor|adler32, by_doctor|digest("md5"). #}
 <e:registerDocumentRequest xmlns:e="http://egisz.rosminzdrav.ru/iehr/emdr/service/">
 <e:localUid>{{ uid }}</e:localUid>
 <e:kind version="{{ kind_version }}">{{ kind }}</e:kind>
@@ -10,7 +10,7 @@
 <e:creationDateTime>{{ created }}</e:creationDateTime>
 <e:organization>{{ organization }}</e:organization>
 {% if department %}
-<e:department>{{ department }}</e:department>
+<e:department><e:localId>{{ department }}</e:localId><e:name>{{ department_name }}</e:name></e:department>
 {% endif %}
 <e:patient>
 <e:surname>{{ patient.surname }}</e:surname>
@@ -27,7 +27,7 @@
 <e:personalSignatures><e:item>
 <e:signer>
 <e:localId>{{ doctor.id }}</e:localId>
-<e:role version="{{ role_version }}">1</e:role>
+<e:role version="{{ role_version }}">DOCTOR</e:role>
 <e:surname>{{ doctor.surname }}</e:surname>
 <e:name>{{ doctor.name }}</e:name>
 {% if doctor.patronymic %}

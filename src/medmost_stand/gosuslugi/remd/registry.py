@@ -1,7 +1,7 @@
 """A simulator of РЭМД, the federal registry of medical documents.
 
 It accepts a document's registration card, fetches the file from the client and sends the result in a
-callback. Method and element names are the publicly known ones. Only some of the real checks are implemented.
+callback. The real element names are unconfirmed. Only some of the real checks are implemented.
 """
 
 from __future__ import annotations
@@ -249,10 +249,7 @@ class DocumentRegister:
                 f"<c:status>success</c:status><c:registryItem><c:emdrId>{number}</c:emdrId></c:registryItem>"
             )
             await self._storage.committed()
-        ids = (
-            f"<c:relatesToMessage>{escape(message_id)}</c:relatesToMessage>"
-            f"<c:localUid>{escape(uid)}</c:localUid>"
-        )
+        ids = f"<c:relatesToMessage>{escape(message_id)}</c:relatesToMessage>"
         if "document-late" in rules:
             await asyncio.sleep(rules["document-late"].arguments["ms"] / 1000)
         for _ in range(0 if "document-silent" in rules else 2 if "document-twice" in rules else 1):
@@ -279,9 +276,8 @@ class DocumentRegister:
             _text(card, "kind"), _text(card, "creationDateTime"), _doctor_signature(card)
         ):
             return rejection
-        if _text(card, "department") != _attribute(
-            root, "recordTarget/patientRole/providerOrganization/id", "extension"
-        ):
+        department = _text(card, "department/localId") or _text(card, "department")
+        if department != _attribute(root, "recordTarget/patientRole/providerOrganization/id", "extension"):
             return "NO_DEPARTMENT", "Подразделение в карточке и в документе не совпадает"
         card_name = tuple(_text(card, f"patient/{name}") for name in ("surname", "name", "patrName"))
         if card_name != (*_person_name(root, "recordTarget/patientRole/patient/name"), "")[:3]:

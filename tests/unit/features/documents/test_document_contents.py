@@ -111,11 +111,8 @@ def test_department_is_in_the_file_and_the_request(department: str | None) -> No
     root = render("186", organization_oid=department or CLINIC)
     assert root.find(".//{*}providerOrganization/{*}id").get("extension") == department
     card = request(etree.tostring(root), "emdr-rmis-42")
-    assert [card.findtext(f"{{*}}{name}") for name in ("organization", "department", "system")] == [
-        CLINIC,
-        department,
-        "emdr-rmis-42",
-    ]
+    paths = ("{*}organization", "{*}department/{*}localId", "{*}system")
+    assert [card.findtext(path) for path in paths] == [CLINIC, department, "emdr-rmis-42"]
 
 
 def test_old_vaccination_is_dated_by_creation_and_keeps_its_own_date() -> None:

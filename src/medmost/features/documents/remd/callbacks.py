@@ -7,10 +7,12 @@ from collections.abc import Callable, Mapping, Sequence
 from datetime import UTC, datetime
 from functools import partial
 from typing import Final
+from uuid import uuid4
 
 import structlog
+from markupsafe import Markup
 
-from medmost.domain.errors import Refused, Transient
+from medmost.domain.errors import MedmostError, Refused, Transient
 from medmost.domain.record import Observation, Side
 from medmost.domain.states import DeliveryState, DocumentState, SendResult
 from medmost.domain.wait_reasons import WaitReason
@@ -31,8 +33,12 @@ from medmost.sync.outbound.results import apply_results
 from medmost.sync.outbound.send import OutboundRequest, Outcome
 from medmost.sync.pairs.context import Context
 from medmost.systems.contract import Unready
+from medmost.systems.signing.signer import Signer
 from medmost.systems.soap.envelope import (
+    ADDRESSING,
     CONTENT_TYPES,
+    ENVELOPES,
+    Addressing,
     IncomingCall,
     InvalidEnvelope,
     NetworkAllowlist,
@@ -40,6 +46,7 @@ from medmost.systems.soap.envelope import (
     SoapResponse,
     Templates,
     build_envelope,
+    build_signed_envelope,
     fault,
     read_message,
 )
@@ -48,6 +55,7 @@ from medmost.systems.soap.signatures import SignatureError, check_signature
 log = structlog.get_logger()
 PATH: Final = "/remd"
 _CALLBACK_NAMESPACE: Final = "http://egisz.rosminzdrav.ru/iehr/emdr/callback/"
+_ANONYMOUS: Final = f"{ADDRESSING}/anonymous"
 _OPERATIONS: Final = (
     ("getDocumentFile", "getDocumentFileRequest", "getDocumentFileResponse"),
     ("sendRegisterDocumentResult", "registerDocumentResult", "sendRegisterDocumentResultResponse"),
@@ -61,6 +69,7 @@ class RemdEndpoint:
 
     Args:
         wake_up: A callback that wakes up the deliveries to Gosuslugi.
+        signer: The organization's signer, for the responses.
         allow: The networks that may call the endpoint.
         trusted: Certificates (DER), one of which must have signed each request. If this is empty, signatures
             are not verified.
@@ -74,6 +83,8 @@ class RemdEndpoint:
         advice: Mapping[str, ErrorAction],
         wake_up: Callable[[], None],
         *,
+        signer: Signer,
+        client_entity_id: str,
         allow: Sequence[str] = (),
         trusted: Sequence[bytes] = (),
         on_registered: RegistrationCounter = lambda _: None,
@@ -84,6 +95,8 @@ class RemdEndpoint:
         self._on_registered = on_registered
         self._templates = templates
         self._advice = advice
+        self._signer = signer
+        self._client_entity_id = client_entity_id
         self._allowed_networks = NetworkAllowlist(allow)
         self._trusted = tuple(trusted)
 
@@ -115,14 +128,49 @@ class RemdEndpoint:
         if method == "getDocumentFile":
             body = await self._handle_file_request(message)
         elif method in ("registerDocumentResult", "sendRegisterDocumentResult"):
+            method = "sendRegisterDocumentResult"
             body = await self._handle_result(message)
         else:
+            log.warning("rejected a РЭМД callback with an unknown method", method=message.name[:100])
             fault_body = fault("unknown method", message.version)
             return SoapResponse(400, CONTENT_TYPES[message.version], fault_body)
-        response = build_envelope(body, message.version, relates_to=message.header("MessageID"))
+        response = await self._respond_to(message, f"{method}Response", body)
         return SoapResponse(200, CONTENT_TYPES[message.version], response)
 
-    async def _handle_file_request(self, message: SoapMessage) -> str:
+    async def _respond_to(self, message: SoapMessage, action: str, body: Markup) -> bytes:
+        """Return a signed envelope in the caller's SOAP version.
+
+        If the signer fails, the envelope is unsigned. ИПС may accept it, whereas an error would certainly
+        keep citizens from opening their registered documents.
+        """
+        addressing = Addressing(
+            client_entity_id=self._client_entity_id,
+            action=action,
+            message_id=str(uuid4()),
+            to=_ANONYMOUS,
+            reply_to=_ANONYMOUS,
+            relates_to=message.header("MessageID"),
+        )
+        now = datetime.fromtimestamp(self._context.clock.now(), UTC)
+        sign = partial(
+            build_signed_envelope,
+            body=body,
+            addressing=addressing,
+            signer=self._signer,
+            at=now,
+            version=message.version,
+        )
+        try:
+            envelope = await sign(self._templates)
+            # An installation's own envelope may have been written only for requests.
+            if not _is_response_to(envelope, message):
+                envelope = await sign(Templates())
+        except MedmostError as error:
+            log.warning("the signer failed, so the response to РЭМД is unsigned", code=error.code)
+            return build_envelope(body, message.version, relates_to=addressing.relates_to)
+        return envelope
+
+    async def _handle_file_request(self, message: SoapMessage) -> Markup:
         """Respond with the file or the reason for withholding it.
 
         РЭМД reports both an unknown document and a withheld file as FILE_WAS_NOT_SENT.
@@ -139,13 +187,15 @@ class RemdEndpoint:
         file, reason = await self._database.read(load)
         return self._templates.fill("remd-file", namespace=message.namespace, file=file, why=reason)
 
-    async def _handle_result(self, message: SoapMessage) -> str:
+    async def _handle_result(self, message: SoapMessage) -> Markup:
         """Process a registration result. Acknowledge duplicates too, or РЭМД would keep resending them."""
         response = parse_response(message, self._advice)
         if response.what == "taken":  # a success callback always means that the document is registered
             response = RemdResponse("registered")
         related_id = message.text("relatesToMessage") or message.header("RelatesTo")
         ids = normalize_id(message.text("localUid")), normalize_id(related_id)
+        if not any(ids):
+            log.warning("ignored a РЭМД result that has neither relatesToMessage nor localUid")
         applied = await self._database.write(
             partial(apply_result, context=self._context, about=ids, response=response)
         )
@@ -153,6 +203,12 @@ class RemdEndpoint:
         if applied.is_delivery_due:
             self._wake_up()
         return self._templates.fill("remd-heard")
+
+
+def _is_response_to(envelope: bytes, message: SoapMessage) -> bool:
+    """Return whether an envelope has the SOAP version of a call and refers to it."""
+    call_id = str(Markup.escape(message.header("MessageID")))
+    return all(part.encode() in envelope for part in (ENVELOPES[message.version], call_id))
 
 
 def apply_result(

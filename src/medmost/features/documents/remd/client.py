@@ -93,6 +93,14 @@ class ErrorAction(msgspec.Struct, frozen=True):
 
 _BEFORE_DETAIL: Final = ". РЭМД: "
 _NO_REASON_ADVICE: Final = ErrorAction("", *_("REMD rejected the request without a reason"))
+_UNRECOGNIZED_ADVICE: Final = ErrorAction(
+    "",
+    *_(
+        "medmost did not recognize the response from REMD, so the document may be registered. Compare the "
+        "element names with “REMD assumptions” in the manual"
+    ),
+)
+_MAX_REPORTED_ELEMENTS: Final = 20
 _UNKNOWN_CODE_ADVICE: Final = ErrorAction("", *_("REMD returned an unknown code"))
 
 
@@ -141,7 +149,7 @@ def advice_in(reason: str, own: Path) -> str:
 
 @lru_cache(1)
 def _advice_texts(own: Path) -> frozenset[str]:
-    general = (_UNKNOWN_CODE_ADVICE, _SEARCH_REJECTED_ADVICE, _NO_REASON_ADVICE)
+    general = (_UNKNOWN_CODE_ADVICE, _SEARCH_REJECTED_ADVICE, _NO_REASON_ADVICE, _UNRECOGNIZED_ADVICE)
     return frozenset(action.ru for action in (*load_error_actions(own).values(), *general))
 
 
@@ -293,7 +301,13 @@ def parse_response(message: SoapMessage, advice: Mapping[str, ErrorAction]) -> R
         (text_of(item, "code"), text_of(item, "message"))
         for item in message.element.iterfind("{*}errors/{*}item")
     ]
-    return _classify_errors(errors, advice)
+    is_bare_error = message.text("status") == "error" and not (message.all("code") or message.all("message"))
+    if errors or is_bare_error:
+        return _classify_errors(errors, advice)
+    # The values are omitted, because they can be personal data.
+    names = dict.fromkeys(etree.QName(element).localname for element in message.element.iter(etree.Element))
+    outline = ", ".join(list(names)[:_MAX_REPORTED_ELEMENTS])
+    return RemdResponse("refused", error=_rejection(_FALLBACK_CODE, outline, _UNRECOGNIZED_ADVICE))
 
 
 def _classify_errors(errors: Iterable[tuple[str, str]], advice: Mapping[str, ErrorAction]) -> RemdResponse:

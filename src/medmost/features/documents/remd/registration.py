@@ -14,7 +14,7 @@ from medmost.domain.record import Side
 from medmost.features.documents.cda.parse import DocumentCard
 from medmost.features.documents.cda.render import DataProblem
 from medmost.features.documents.dictionaries.loader import DictionaryCache
-from medmost.features.documents.drafts import SIGNER_ROLES_OID, missing_data_error
+from medmost.features.documents.drafts import SIGNER_ROLES_OID, load_organization, missing_data_error
 from medmost.features.documents.edition_choice import KINDS_OF_DOCUMENTS
 from medmost.features.documents.remd import outcomes
 from medmost.features.documents.remd.client import DAY, RemdClient, RemdResponse
@@ -201,8 +201,11 @@ class Registration:
         contents = document.contents
         source = self._context.load_pairs(tx, [document.pair])[document.pair].pair.emias.doc
         mapping = self._context.mappings[document.kind]
+        record = mapping.read(Side.EMIAS, source).fields if source is not None else {}
+        department = load_organization(tx, self._context, record.get("organization_oid")) or {}
         return DocumentCard(
-            record=mapping.read(Side.EMIAS, source).fields if source is not None else {},
+            record=record,
+            department_name=str(department.get("full_name") or ""),
             uid=document.uid,
             edition=document.edition,
             editions_version=versions[KINDS_OF_DOCUMENTS],

@@ -39,6 +39,9 @@ from medmost_demo.channel_activity import (
 )
 
 SIMULATOR_FLAGS: Final = ("--documents", "--hub", "--ferzl", "--events")
+_VACCINATIONS: Final = _(
+    "REMD: the simulator registers vaccinations in edition 170, which the real REMD no longer accepts."
+)
 DEFAULT_PEOPLE: Final = 30
 """The world is small, because the simulated doctors start a process for every signature."""
 _BOOKINGS: Final = 3
@@ -88,8 +91,9 @@ def _doctor_of(result: Body) -> str:
 async def invite_visitor(app: App, signer: DemoDoctor | None, password: str) -> list[str]:
     """Create the doctor's account, and return suggestions for trying the channels."""
     booking = localized(_("FER: book a visit in the citizen's account."))
+    vaccinations = localized(_VACCINATIONS)
     if signer is None:
-        return [booking]
+        return [booking, vaccinations]
     console = app.config.console.url
     await run(app, AddUser("doctor", "doctor", password, snils=signer.snils, actor="demo"))
     command = f"{sys.executable} -m medmost_stand.doctor --archive documents.zip"
@@ -100,7 +104,7 @@ async def invite_visitor(app: App, signer: DemoDoctor | None, password: str) -> 
             "upload the signatures. The result appears on the health page of {citizen}"
         ).format(console=console, password=password, command=command, citizen=citizen)
     )
-    return [booking, signing]
+    return [booking, signing, vaccinations]
 
 
 async def run_once(app: App, consents: list[dict[str, Any]], stop: asyncio.Event) -> int:
@@ -207,6 +211,7 @@ async def _print_counts(app: App, moved: list[str]) -> None:
             registered=registered, rejected=rejected
         )
     )
+    print_localized(_VACCINATIONS)
     print_localized(
         _("FER: visits booked: {booked}, moved: {moved}, canceled: {canceled}").format(
             booked=booked, moved=reported_moves, canceled=canceled

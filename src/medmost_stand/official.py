@@ -1,7 +1,8 @@
 """Sample rows of the ministry's dictionaries (НСИ), in the format of the official registry.
 
 Only the rows that the simulated data needs are included. They are marked as samples, and
-`medmost dictionaries load` replaces them with the official data.
+`medmost dictionaries load` replaces them with the official data. The editions follow the dictionary of April
+2026, except that edition 170 has no end date, so that the simulator can register vaccinations.
 """
 
 from __future__ import annotations

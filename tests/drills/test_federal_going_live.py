@@ -25,6 +25,7 @@ from support.e2e.user_actions import analysis, ok, policies_at_both
 from support.paths import ROOT, SHARED
 
 pytestmark = pytest.mark.slow
+EDITIONS_OF_2026 = SHARED / "nsi-2026"
 SERVICES = """
 [gosuslugi.fer]
 hub_url = "{portal}/fer/ErWebService"
@@ -45,7 +46,7 @@ BLOOD_COUNT = [  # the code, name, value, unit and range, as a laboratory spells
 
 
 async def test_citizen_books_and_reads_a_signed_blood_count(tmp_path):
-    if not (schematron.DICTIONARIES.is_dir() and schematron.FOLDER.is_dir()):
+    if not (schematron.DICTIONARIES.is_dir() and schematron.FOLDER.is_dir() and EDITIONS_OF_2026.is_dir()):
         missing(f"the official dictionaries or rules are missing: {SHARED}")
     options = ["--hub", "--few-faults", "--semd-rules", str(schematron.FOLDER)]
     async with empty_simulator(tmp_path, people=10, seed=7, arguments=options) as systems:
@@ -71,6 +72,8 @@ async def test_citizen_books_and_reads_a_signed_blood_count(tmp_path):
                 visit = await book(systems, portal)
                 assert (visit["policyNumber"], visit["status"]) == (citizen["policy_number"], "BOOKED")
                 await read_blood_count(systems, portal, citizen, visit["lpuOid"])
+            registered = await ok(systems, "documents", "list", "--state", "registered", "--json")
+            assert {row["edition"] for row in registered["rows"]} - {"174"} == {"186"}
             await ok(systems, "audit", "--report", str(tmp_path / "audit.html"))
         assert await systems.effects("gosuslugi", client="medmost") == []  # the exchange API is not used
 
@@ -116,6 +119,8 @@ async def load_dictionaries(systems, stand_ins):
     for oid in official:
         (stand_ins / f"{oid}.json").unlink(missing_ok=True)
     await ok(systems, "dictionaries", "load", str(schematron.DICTIONARIES), str(stand_ins))
+    (editions,) = await ok(systems, "dictionaries", "load", str(EDITIONS_OF_2026), "--json")
+    assert (editions["version"], editions["outcome"], editions["warnings"]) == ("12.85", "loaded", [])
     loaded = await ok(systems, "dictionaries", "list", "--json")
     assert {entry["oid"] for entry in loaded if not entry["sample"]} == official
 

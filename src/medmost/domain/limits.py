@@ -30,6 +30,7 @@ MAX_YAML_DEPTH: Final = 12  # no schema is deeper
 MAX_YAML_VALUES: Final = 50_000
 MAX_SPECIFICATION_VALUES: Final = 200_000
 MAX_TABLE_BYTES: Final = 500 * MB
+MAX_ARCHIVE_FILES: Final = 10_000
 MAX_TABLE_ROWS: Final = 5_000_000
 MAX_TABLE_COLUMNS: Final = 16_384
 MAX_ROW_CHARACTERS: Final = 10_000_000
@@ -173,6 +174,18 @@ LIMITS: Final = (
         MAX_TABLE_BYTES,
         "bytes",
         _("Size of a CSV file, a dictionary, a scanned consent or an unpacked workbook"),
+        _("The file is rejected with the cause."),
+    ),
+    InputLimit(
+        MAX_TABLE_BYTES,
+        "bytes",
+        _("Unpacked size of a ZIP archive of dictionaries"),
+        _("The file is rejected with the cause."),
+    ),
+    InputLimit(
+        MAX_ARCHIVE_FILES,
+        "count",
+        _("Files in a ZIP archive of dictionaries"),
         _("The file is rejected with the cause."),
     ),
     InputLimit(

@@ -13,10 +13,10 @@ from medmost.features.documents.dictionaries import store as dictionaries
 from medmost.features.documents.dictionaries.loader import (
     DictionaryCache,
     import_dictionary,
-    import_from_config,
 )
 from medmost.features.documents.dictionaries.model import Dictionary
 from medmost.features.documents.dictionaries.readers import read_dictionaries
+from medmost.features.documents.dictionaries.startup import import_from_config
 from medmost_stand.official import sample_responses, write_dictionaries
 from support.documents.samples import samples
 from support.documents.schematron import official_dictionaries
@@ -205,7 +205,7 @@ async def test_configuration_files_provide_only_missing_dictionaries(tmp_path: P
         official = version("3.1")
         await env.database.write(lambda tx: import_dictionary(tx, env.context, official, "anna"))
         for _ in range(2):
-            await env.database.write(lambda tx: import_from_config(tx, env.context, tmp_path))
+            await import_from_config(env.database, env.context, tmp_path, lambda _: None)
         stored = await env.database.read(dictionaries.loaded)
         assert set(stored) == set(samples())
         assert [oid for oid, dictionary in stored.items() if not dictionary.sample] == [CONDITIONS]

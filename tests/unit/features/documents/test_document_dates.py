@@ -89,6 +89,7 @@ async def test_next_version_stays_in_the_registered_edition(tmp_path: Path) -> N
     register = Register()
     async with clinic(tmp_path, remd=register.at(tmp_path), editions={}) as env:
         register.connect(env)
+        await load_kinds(env, e186=HIDDEN, e75=VISIBLE)
         ref = env.emias.put("result", record("result"))
         await deliver(env)
         await sign_all(env, tmp_path)
@@ -105,6 +106,7 @@ async def test_custom_header_keeps_its_edition_and_cannot_backdate_a_document(tm
     (tmp_path / "own" / "header.xml").write_text(header)
     async with clinic(tmp_path) as env:
         drafts = DraftBuilder(env.context, load_editions(tmp_path / "own"))
+        await load_kinds(env, e186=("Нет", "28.08.2023", ""), e75=VISIBLE)
         assert "Edition 75 is visible" in (await warnings(env, drafts, "result"))[0]
         env.emias.put("result", record("result", issued_at="2022-03-02T10:00:00+03:00"))
         await deliver(env)

@@ -193,7 +193,7 @@ async def test_preliminary_result_becomes_a_document_when_it_is_final(tmp_path: 
     [
         ("result", "186", "75", "Choose another one in gosuslugi.remd.editions"),
         ("result", "186", "174", 'no template for another edition .* result = "none"'),
-        ("vaccination", "170", "220", 'probably accepts no vaccination .* 220 .* vaccination = "none"'),
+        ("vaccination", "170", "220", 'REMD accepts no vaccination .* 220, .* vaccination = "none"'),
     ],
 )
 async def test_expired_edition_suggests_only_what_exists(tmp_path, kind, number, valid, advice):

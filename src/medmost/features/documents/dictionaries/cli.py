@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
+from medmost.domain.errors import Fatal
 from medmost.features.documents.dictionaries.schemas import (
     DictionaryLine,
     DictionaryLoad,
@@ -18,9 +19,10 @@ from medmost.features.documents.dictionaries.schemas import (
 from medmost.terminal.execute import finish, perform, run_and_print
 from medmost.terminal.formatting import table
 from medmost.terminal.options import Config, Json
-from medmost.terminal.output import localized, out
+from medmost.terminal.output import err, lang, localized, out
 from medmost.terminal.progress import show_progress
 from medmost.terminal.responses import typed
+from medmost.translation import Message
 from medmost.translation import gettext as _
 
 if TYPE_CHECKING:
@@ -42,13 +44,19 @@ def load(
 ) -> None:
     """Load dictionaries from files.
 
-    The formats are the registry's JSON (passport and data) and CSV with index.json. Exit with 1 if an older
-    version is skipped.
+    The formats are the registry's JSON, CSV and XLSX, also in a ZIP archive. Exit with 1 if an older version
+    is skipped.
     """
     from medmost.features.documents.dictionaries.readers import read_dictionaries
+    from medmost.features.documents.edition_choice import KINDS_OF_DOCUMENTS
 
+    skipped: list[Fatal] = []
     with show_progress("file"):
-        dictionaries = read_dictionaries(paths)
+        dictionaries = read_dictionaries(paths, skipped.append)
+    for error in skipped:
+        err.print(localized(_("Skipped {error}").format(error=Message.of(error))), style="yellow")
+    # It can end an edition in use, after which no further batch could be loaded.
+    dictionaries.sort(key=lambda dictionary: dictionary.oid == KINDS_OF_DOCUMENTS)
     code = 0
     loaded: list[dict[str, Any]] = []
     for batch in _batches(dictionaries):
@@ -99,6 +107,8 @@ def show_loaded(response: list[DictionaryLoad]) -> None:
     for item in response:
         previous = f" ({item.former})" if item.former else ""
         out.print(f"{item.oid}  {item.version}{previous}  {localized(labels[item.outcome])}  {item.name}")
+    for warning in (warning for item in response for warning in item.warnings):
+        out.print(warning[lang()], style="yellow")
 
 
 def show(response: list[DictionaryLine]) -> None:

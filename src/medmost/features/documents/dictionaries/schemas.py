@@ -6,7 +6,7 @@ from typing import Literal
 
 from msgspec import Struct
 
-from medmost.operations.base import Request, WriteOperation, operation
+from medmost.operations.base import LocalizedText, Request, WriteOperation, operation
 from medmost.operations.rights import Right
 
 
@@ -33,6 +33,7 @@ class DictionaryLoad(Struct, kw_only=True):
     former: str | None
     size: int
     outcome: Literal["loaded", "present", "older"]
+    warnings: list[LocalizedText] = []
 
 
 @operation("dictionaries.load", Right.SETTINGS)

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from functools import partial
 
 from medmost.app import App
+from medmost.domain.errors import Fatal
 from medmost.features.documents.dictionaries import store as dictionaries
 from medmost.features.documents.dictionaries.loader import import_dictionary, needed
 from medmost.features.documents.dictionaries.model import Dictionary
@@ -15,11 +17,15 @@ from medmost.features.documents.dictionaries.schemas import (
     ListDictionaries,
     LoadDictionaries,
 )
+from medmost.features.documents.edition_choice import KINDS_OF_DOCUMENTS
 from medmost.features.documents.signing_queue import retry_missing_data
+from medmost.features.documents.visibility import document_kinds
 from medmost.operations.progress import Progress
 from medmost.store.transaction import Transaction
 from medmost.sync.remapping.mapping_versions import check_mapping_versions
 from medmost.sync.remapping.remap import reread_invalid
+from medmost.translation import Message
+from medmost.translation import gettext as _
 
 
 async def load_dictionaries(app: App, request: LoadDictionaries, progress: Progress) -> list[DictionaryLoad]:
@@ -28,13 +34,16 @@ async def load_dictionaries(app: App, request: LoadDictionaries, progress: Progr
     def load(tx: Transaction, item: DictionaryRows) -> DictionaryLoad:
         previous = dictionaries.loaded(tx).get(item.oid)
         dictionary = Dictionary(item.oid, item.version, item.name, item.columns, item.rows, item.sample)
+        outcome = import_dictionary(tx, app.context, dictionary, request.actor, older=request.older)
+        name = dictionaries.loaded(tx)[item.oid].name
         return DictionaryLoad(
             oid=item.oid,
-            name=item.name,
+            name=name,
             version=item.version,
             former=previous.version if previous else None,
             size=len(item.rows),
-            outcome=import_dictionary(tx, app.context, dictionary, request.actor, older=request.older),
+            outcome=outcome,
+            warnings=[warning.as_dict() for warning in _warnings(tx, app, item.oid, name)],
         )
 
     loaded: list[DictionaryLoad] = []
@@ -48,6 +57,22 @@ async def load_dictionaries(app: App, request: LoadDictionaries, progress: Progr
             await check_mapping_versions(app.context, app.database)
         await reread_invalid(app.context, app.database)
     return loaded
+
+
+def _warnings(tx: Transaction, app: App, oid: str, name: str) -> Iterator[Message]:
+    """Yield the problems that a stored dictionary causes: it has no name, or it ends an edition in use."""
+    if name == oid:
+        yield _(
+            "The name of the dictionary {oid} is unknown, so documents show its OID instead. Set `name` in "
+            "index.json, and load the file again"
+        ).format(oid=oid)
+    for kind in document_kinds(app.context) if oid == KINDS_OF_DOCUMENTS else ():
+        try:
+            app.drafts.check_editions(tx, [kind])
+        except Fatal as error:
+            yield _("medmost will not start until you correct this ({code}): {error}").format(
+                code=error.code, error=Message.of(error)
+            )
 
 
 async def list_dictionaries(app: App, request: ListDictionaries) -> list[DictionaryLine]:  # noqa: ARG001  # the request has no parameters

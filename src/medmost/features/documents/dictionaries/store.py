@@ -6,6 +6,7 @@ import zlib
 
 import msgspec
 
+from medmost.features.documents.dictionaries.names import name_of
 from medmost.store.rows import put
 from medmost.store.transaction import Transaction
 
@@ -27,10 +28,13 @@ Rows = tuple[list[str], list[list[str]]]
 
 
 def loaded(tx: Transaction) -> dict[str, LoadedDictionary]:
-    """Return the metadata of every stored dictionary by OID, without the rows."""
+    """Return the metadata of every stored dictionary by OID, without the rows.
+
+    Release 0.10.0 stored the OID as the name of a table, so the built-in name replaces it.
+    """
     query = "SELECT oid, version, name, sample, size, loaded_at, loaded_by FROM dictionary ORDER BY oid"
     return {
-        oid: LoadedDictionary(oid, version, name, bool(sample), size, loaded_at, loaded_by)
+        oid: LoadedDictionary(oid, version, name_of(oid, name), bool(sample), size, loaded_at, loaded_by)
         for oid, version, name, sample, size, loaded_at, loaded_by in tx.execute(query)
     }
 

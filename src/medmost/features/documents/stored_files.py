@@ -10,6 +10,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
 from typing import Final
 
@@ -17,13 +18,18 @@ from msgspec.structs import replace
 
 from medmost.domain.record import Fields
 from medmost.domain.states import DocumentState
-from medmost.features.documents.cda.parse import without_contacts, without_dictionary_labels
+from medmost.features.documents.cda.parse import (
+    without_contacts,
+    without_dictionary_labels,
+    without_dictionary_names,
+)
 from medmost.features.documents.drafts import Draft, DraftBuilder, Wording
 from medmost.store.channels.documents import StoredDocument
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 
 _SIGNED: Final = (DocumentState.SIGNED, DocumentState.REGISTERED)
+_ABOUT_DICTIONARY: Final = re.compile(r"codeSystem|справочник|\bНСИ\b", re.IGNORECASE)
 
 
 def matching_draft(
@@ -54,6 +60,12 @@ def matching_draft(
         if draft.body == contents.file:
             return draft
         if document.state is DocumentState.REFUSED:
+            # A dictionary's new name is worth another signature only if it can be the fix.
+            is_comparable = draft.body and not _ABOUT_DICTIONARY.search(contents.rejection)
+            if is_comparable and without_dictionary_names(draft.body) == without_dictionary_names(
+                contents.file
+            ):
+                return replace(draft, body=contents.file)
             continue
         ignored = without_dictionary_labels if is_signed or is_being_signed else bytes
         if draft.body and without_contacts(ignored(draft.body)) == without_contacts(ignored(contents.file)):

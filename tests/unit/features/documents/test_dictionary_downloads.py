@@ -22,8 +22,9 @@ from medmost.features.documents.dictionaries.service import load_dictionaries
 from medmost.features.documents.dictionaries.startup import import_from_config
 from medmost.features.documents.drafts import DraftBuilder
 from medmost.features.documents.edition_choice import KINDS_OF_DOCUMENTS
-from support.documents.clinic import CHANNELS, DRAFTS, clinic, deliver, record, waiting
+from support.documents.clinic import CHANNELS, DRAFTS, clinic, deliver, record, sign, signature, waiting
 from support.documents.samples import EDITIONS, NSI
+from support.fakes.remd import Register
 from support.memory.app import memory_env
 
 POSTS = NSI + "11.1002"
@@ -164,3 +165,30 @@ async def test_load_warns_that_it_ends_an_edition_in_use(tmp_path) -> None:
     async with clinic(tmp_path) as env:
         _, (warning,) = await load(env, tmp_path, f"{KINDS_OF_DOCUMENTS}_12.85.csv", ENDED)
         assert all(part in warning for part in ("will not start", "edition 170", 'vaccination = "none"'))
+
+
+@pytest.mark.parametrize(
+    ("rejection", "signs_again"),
+    [(None, False), ("Врач не найден", False), ("Неверный codeSystemName", True)],
+)
+async def test_official_name_costs_a_signature_only_if_remd_asks_for_it(
+    tmp_path, rejection, signs_again
+) -> None:
+    register = Register()
+    async with clinic(tmp_path, remd=register.at(tmp_path)) as env:
+        register.connect(env)
+        with pytest.MonkeyPatch.context() as patch:  # as in release 0.10.0
+            patch.setattr(store, "name_of", lambda oid, _: oid)
+            env.emias.put("result", record("result"))
+            await deliver(env)
+            (document,) = await waiting(env)
+            await sign(env, document, await signature(tmp_path, document.contents.file))
+            if rejection:
+                await deliver(env)
+                await register.work("PERSON_NOT_FOUND", rejection)
+                assert await env.states("result") == {"refused": 1}
+        for _ in range(2):
+            await deliver(env)
+            await register.work()
+        assert len(await waiting(env)) == signs_again
+        assert list(register.registered.values()) == [document.contents.file] * (rejection is None)

@@ -82,7 +82,7 @@ def _set_performers(doc: Doc, graph: Graph) -> None:
     if actors and actors[0].get("type") == "Organization":
         performers.insert(0, {"actor": {}})  # the mapping reads the doctor from the first entry
     elif actors:
-        describe_doctor(actors[0], doc, graph)
+        describe_doctor(actors[0], doc, graph, element(doc, "location"))
 
 
 def _set_case(doc: Doc, graph: Graph) -> None:

@@ -13,6 +13,7 @@ from medmost.systems.fhir.normalize.references import identify
 from medmost.systems.fhir.terminology import POSTS, code_in
 
 PRIVATE = "urn:medmost:"
+_SEVERAL_POSTS = "several-posts"
 
 
 def set_extension(owner: Doc, name: str, value: str) -> None:
@@ -22,8 +23,11 @@ def set_extension(owner: Doc, name: str, value: str) -> None:
         owner["extension"] = [*existing, {"url": PRIVATE + name, "valueString": value}]
 
 
-def describe_doctor(doctor: Doc, container: Doc, graph: Graph) -> None:
-    """Add the name and the post to a reference to a Practitioner or a PractitionerRole."""
+def describe_doctor(doctor: Doc, container: Doc, graph: Graph, clinic: Doc | None = None) -> None:
+    """Add the name and the post to a reference to a Practitioner or a PractitionerRole.
+
+    Of several posts, the one at the record's `clinic` applies.
+    """
     if doctor.get("type", "Practitioner") != "Practitioner":
         doctor.pop("identifier", None)  # an organization's OID is not a doctor's SNILS
         return
@@ -42,11 +46,40 @@ def describe_doctor(doctor: Doc, container: Doc, graph: Graph) -> None:
         stored = graph.referrers("PractitionerRole", "practitioner", person)
         roles = [entry for entry in stored if entry.get("active", True) and not has_ended(entry, graph.today)]
     qualifications = [element(entry, "code") for entry in elements(person, "qualification")]
-    posts = _posts([concept for entry in roles for concept in elements(entry, "code")]) or _posts(
-        qualifications
-    )
+    posts = _posts_of(roles) or _posts(qualifications)
+    if len(posts) > 1 and (oid := string(element(clinic or {}, "identifier"), "value")):
+        posts = _posts_at(oid, roles, container, graph) or posts
     if len(posts) == 1:
         set_extension(doctor, "post", posts.pop())
+    else:
+        set_extension(doctor, _SEVERAL_POSTS, ", ".join(sorted(posts)))
+
+
+def has_several_posts(doc: Doc) -> bool:
+    """Return whether a normalized record names a doctor whose post is ambiguous."""
+    actors = [element(performer, "actor") for performer in elements(doc, "performer")]
+    return any(
+        extension.get("url") == PRIVATE + _SEVERAL_POSTS
+        for doctor in (*elements(doc, "resultsInterpreter"), *actors)
+        for extension in elements(doctor, "extension")
+    )
+
+
+def _posts_at(oid: str, roles: list[Doc], container: Doc, graph: Graph) -> set[str]:
+    """Return the posts at a clinic, or else those at its parent organization or at its own branches."""
+    employed = []
+    for role in roles:
+        employer = copied(element(role, "organization"))
+        identify(employer, container, graph, "Organization")
+        if employer_oid := string(element(employer, "identifier"), "value"):
+            employed.append((employer_oid, role))
+    return _posts_of([role for other, role in employed if other == oid]) or _posts_of(
+        [role for other, role in employed if oid.startswith(f"{other}.0.") or other.startswith(f"{oid}.0.")]
+    )
+
+
+def _posts_of(roles: list[Doc]) -> set[str]:
+    return _posts([concept for role in roles for concept in elements(role, "code")])
 
 
 def name_doctor(doctor: Doc, container: Doc, graph: Graph) -> None:

@@ -301,7 +301,7 @@ def _set_performers(doc: Doc, graph: Graph) -> list[str]:
     doctors = [*interpreters, *(copied(entry) for entry in performers if entry.get("type") != "Organization")]
     doctors.sort(key=lambda entry: entry.get("type") == "Organization")
     if doctors:
-        describe_doctor(doctors[0], doc, graph)
+        describe_doctor(doctors[0], doc, graph, clinic)
         doc["resultsInterpreter"] = doctors
     if clinic:
         doc["performer"] = [clinic, *(entry for entry in performers if entry != clinic)]

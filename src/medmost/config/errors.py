@@ -16,6 +16,7 @@ Key = tuple[str | int, ...]
 """The path to a value, made up of table names, keys and list indexes."""
 _HEADER = re.compile(r"\s*(\[\[?)\s*([^\[\]]+?)\s*\]")
 _ASSIGNMENT = re.compile(r"""\s*((?:[\w-]+|"[^"]*"|'[^']*')(?:\s*\.\s*(?:[\w-]+|"[^"]*"|'[^']*'))*)\s*=""")
+_KEY_PART = re.compile(r"""'[^']*'|"[^"]*"|[^.\s]+""")
 _SYNTAX_POSITION = re.compile(r"\(at line (\d+), column (\d+)\)")
 
 
@@ -86,13 +87,14 @@ class Source:
     def locate(self, key: Key) -> Message:
         """Return the location of a key in both languages, such as ``medmost.toml:5: poll.max``.
 
-        If the key is not in the file, use the line of its nearest parent.
+        If the key is not in the file, use the line of its first child, or else of its nearest parent.
         """
         local_key = key[len(self.prefix) :]
-        line = next(
-            (self.lines[local_key[:n]] for n in range(len(local_key), 0, -1) if local_key[:n] in self.lines),
-            None,
+        children = (number for other, number in self.lines.items() if other[: len(local_key)] == local_key)
+        parents = (
+            self.lines[local_key[:n]] for n in range(len(local_key), 0, -1) if local_key[:n] in self.lines
         )
+        line = self.lines.get(local_key) or next(children, None) or next(parents, None)
         text = f"{self.path.name}{f':{line}' if line else ''}: {dotted(key)}"
         return verbatim(text)
 
@@ -122,4 +124,4 @@ def key_lines(text: str) -> dict[Key, int]:
 
 
 def _split_key(text: str) -> Key:
-    return tuple(part.strip().strip("\"'") for part in text.split("."))
+    return tuple(part.strip("\"'") for part in _KEY_PART.findall(text))

@@ -25,6 +25,7 @@ _TYPE_NAMES: dict[Any, Message] = {
     tuple: _("a list in [brackets]"),
     dict: _("a table"),
 }
+_OWN_CODES: Key = ("systems", "gosuslugi", "remd", "codes")
 _DERIVED_FIELDS: dict[Key, set[str]] = {
     (): {"folder", "references", "file_digests"},
     ("legal",): {"in_person_services_set"},
@@ -67,11 +68,16 @@ def type_at(key: Key) -> Any | None:
 
 def check(values: dict[str, Any], locate: Locator, errors: ConfigErrors) -> None:
     """Add an error for each unknown key, missing key and value of the wrong type."""
-    for problem, key, type_, __ in find_violations(values, Config, is_valid=_is_valid, keywords=settings_in):
+    for problem, key, type_, value in find_violations(
+        values, Config, is_valid=_is_valid, keywords=settings_in
+    ):
         if problem == "missing":
             errors.add("MM-CFG-MISSING", locate(key), _("this required setting is missing"))
         elif problem == "unknown":
             report_unknown(key, list(settings_in(type_, key[:-1])), locate(key), errors)
+        elif key[: len(_OWN_CODES)] == _OWN_CODES and isinstance(value, dict):
+            message = _('dots split a name without quotes; put the OID or the code in quotes: "1.2.643…"')
+            errors.add("MM-CFG-VALUE", locate(key), message)
         else:
             _report_invalid_value(unwrap_type(type_), locate(key), errors)
 

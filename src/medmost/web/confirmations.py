@@ -26,6 +26,9 @@ CONFIRMATION_LABELS: Final = Choices(
         "clinics_rejected": Label("The proposal is rejected. No connection has changed."),
         "code_none": Label("Choose what the code means, or type the other system's value."),
         "document_signed": Label("Signature accepted. The organization's signature is added automatically."),
+        "document_signed_without_time": Label(
+            "Signature accepted, but it has no signing time, which REMD may require."
+        ),
         "drift": Label("The format change is closed, and the field is being sent."),
         "dropped": Label("Delivery discarded."),
         "followed": Label("The link now also applies to this policy."),

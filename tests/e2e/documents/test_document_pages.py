@@ -10,6 +10,7 @@ from typing import Any
 import aiohttp
 import msgspec
 import pytest
+from asn1crypto import cms
 
 from medmost.domain.limits import MAX_SIGNATURE_BYTES
 from medmost.domain.states import DocumentState
@@ -57,6 +58,26 @@ async def test_signature_is_uploaded_through_page(tmp_path: Path, monkeypatch: p
         async with env.browser("viewer") as viewer:
             assert (await viewer.request("GET", "/documents"))[0] == 200
             assert (await viewer.request("GET", f"/documents/{id_}/file"))[0] == 403
+
+
+@pytest.mark.parametrize("has_time", [True, False])
+async def test_signature_without_a_time_is_accepted_with_a_warning(tmp_path, monkeypatch, has_time) -> None:
+    monkeypatch.setattr(signing_queue, "_is_current", lambda *_: True)  # the stored file is made up
+    async with console_env(tmp_path) as env, env.browser("operator") as client:
+        id_ = await waiting_document(env)
+        _, file = await client.request("GET", f"/documents/{id_}/file")
+        signer = make_signer("ecdsa", *map(str, ecdsa_files(tmp_path, DOCTOR)))
+        signature = cms.ContentInfo.load(await signer.sign_cms(file))
+        (info,) = signature["content"]["signer_infos"]
+        info["signed_attrs"] = [
+            item for item in info["signed_attrs"] if has_time or item["type"].native != "signing_time"
+        ]
+        form = aiohttp.FormData({"_csrf": client.csrf_token})
+        form.add_field("signature", BytesIO(signature.dump(force=True)), filename="1.sig")
+        async with client.session.post(f"/documents/{id_}/sign", data=form) as response:
+            assert response.url.query["said"].endswith("without_time") != has_time
+            assert ("нет времени подписания" in await response.text()) != has_time
+        assert await env.backend.database.read(documents.count) == {"signed": 1}
 
 
 async def test_withdrawn_consent_blocks_access_to_registered_file(tmp_path: Path) -> None:

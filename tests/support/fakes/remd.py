@@ -6,8 +6,9 @@ import asyncio
 import base64
 from collections import Counter
 from collections.abc import Callable, Sequence
-from functools import lru_cache
+from functools import cache, lru_cache
 from pathlib import Path
+from tempfile import TemporaryDirectory
 
 from lxml import etree
 
@@ -16,7 +17,7 @@ from medmost.features.documents.remd.callbacks import RemdEndpoint
 from medmost.features.documents.remd.client import RemdClient, load_error_actions
 from medmost.systems.http.transport import HttpRequest, HttpResponse, NoResponse
 from medmost.systems.settings import RemdSettings
-from medmost.systems.signing.signer import make_signer
+from medmost.systems.signing.signer import Signer, make_signer
 from medmost.systems.soap.client import REMD, SoapClient
 from medmost.systems.soap.envelope import (
     IncomingCall,
@@ -35,6 +36,12 @@ CALLBACK = "http://egisz.rosminzdrav.ru/iehr/emdr/callback/"
 ADDRESS = "https://ips.example.org/emdr"
 organization_and_patient = lru_cache(maxsize=256)(parse.organization_and_patient)
 """Each search examines every registered file."""
+
+
+@cache
+def _response_signer() -> Signer:
+    with TemporaryDirectory() as folder:
+        return make_signer("ecdsa", *map(str, ecdsa_files(Path(folder))))
 
 
 class Register:
@@ -61,17 +68,18 @@ class Register:
         # Results that medmost has not received yet: (localUid, MessageID, error code, error message).
         self.pending_results: list[tuple[str, str, str, str]] = []
         self.endpoint: RemdEndpoint | None = None
+        self.signer = _response_signer()
 
     def at(self, folder: Path) -> RemdClient:
         """Return a medmost client that uses this registry as its transport."""
         settings = RemdSettings(
             url=ADDRESS, client_entity_id="5d1a6f0e", reply_to="https://clinic.example.org/remd"
         )
-        self.signer = make_signer("ecdsa", *map(str, ecdsa_files(folder)))
+        signer = make_signer("ecdsa", *map(str, ecdsa_files(folder)))
         return RemdClient(
             settings,
             SoapClient(REMD, ADDRESS, self, 5.0),
-            self.signer,
+            signer,
             Templates(),
             load_error_actions(),
         )

@@ -174,7 +174,6 @@ async def test_malformed_soap_requests_get_a_response(tmp_path: Path) -> None:
     ]
     async with booking_env(tmp_path) as (env, hub):
         registry = Register()
-        registry.at(tmp_path)
         registry.connect(env)
         for number, data in enumerate(inputs(*calls)):
             endpoint = hub.endpoint if number % len(calls) < len(methods) else registry.endpoint

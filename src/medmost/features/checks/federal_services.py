@@ -11,13 +11,16 @@ from medmost.domain.wait_reasons import TEMPLATE_ERROR
 from medmost.features.checks.findings import general_finding
 from medmost.features.checks.schemas import CheckFinding, Severity
 from medmost.features.documents import template_errors
+from medmost.features.documents.drafts import load_organization
 from medmost.features.documents.remd.client import Search
 from medmost.features.documents.remd.connect import remd_client
 from medmost.features.documents.visibility import document_kinds, visibility_warnings
 from medmost.features.insurance.client import create_ferzl_client
 from medmost.i18n.routes import NO_ADDRESS_ADVICE
+from medmost.mapping.local_codes import ALL_CLINICS, covers
 from medmost.store.controls import stages
-from medmost.store.records import pairs
+from medmost.store.records import clinics, pairs
+from medmost.store.transaction import Transaction
 from medmost.systems.signing import gost
 from medmost.systems.soap.client import BOOKING_SERVICE, FER
 from medmost.systems.soap.envelope import CONTENT_TYPES, build_envelope
@@ -25,6 +28,7 @@ from medmost.systems.soap.failures import ServerFault, not_soap_error
 from medmost.translation import Message, verbatim
 from medmost.translation import gettext as _
 
+_MAX_CLINICS = 100_000
 _UNAVAILABLE = frozenset({401, 403, 404, 502, 503, 504})
 """HTTP statuses that mean that a request did not reach the SOAP service."""
 RENDERED_RECORDS = 50
@@ -179,7 +183,14 @@ async def _check_own_codes(app: App) -> list[CheckFinding]:
     loaded = await app.database.read(partial(app.drafts.dictionary_cache.get_many, oids=oids))
     message = _("gosuslugi.remd.codes, clinic {scope}, dictionary {oid}, «{own}»: {reason}")
     advice = _("correct or remove the entry in systems.toml, or load the current dictionary")
-    return [
+    unknown = _("gosuslugi.remd.codes: no clinic has the OID {scope}, so its entries have no effect")
+    findings = [
+        general_finding(
+            "MM-CHECK-OWN-CODES", unknown.format(scope=scope), "warning", _("correct the OID in systems.toml")
+        )
+        for scope in await app.database.read(partial(_unknown_clinics, app=app))
+    ]
+    return findings + [
         general_finding(
             "MM-CHECK-OWN-CODES",
             message.format(scope=entry.scope, oid=entry.dictionary, own=entry.own, reason=reason),
@@ -187,6 +198,19 @@ async def _check_own_codes(app: App) -> list[CheckFinding]:
             advice,
         )
         for entry, reason in own_codes.mistakes(loaded)
+    ]
+
+
+def _unknown_clinics(tx: Transaction, app: App) -> list[str]:
+    """Return the OIDs in `gosuslugi.remd.codes` that neither an organization nor a record has."""
+    scopes = {entry.scope for entry in app.drafts.own_codes.entries} - {ALL_CLINICS}
+    named = clinics.organizations(tx, _MAX_CLINICS) if scopes else []
+    if not (named or pairs.latest_ids(tx, "organization", 1)):  # nothing has been read yet
+        return []
+    return [
+        scope
+        for scope in sorted(scopes)
+        if not any(covers(scope, oid) for oid in named) and load_organization(tx, app.context, scope) is None
     ]
 
 

@@ -26,7 +26,7 @@ from medmost.features.documents.schemas import (
 from medmost.features.pairs.schemas import FindPairs
 from medmost.files.access import read_limited
 from medmost.i18n.formatting import describe_estimate
-from medmost.terminal.execute import exit_for_error, fetch, finish, run_and_confirm, run_and_print
+from medmost.terminal.execute import exit_for_error, fetch, finish, perform, run_and_print
 from medmost.terminal.formatting import at, display_name, table
 from medmost.terminal.options import Clinic, Config, Json, Kind, Since, Until, days
 from medmost.terminal.output import err, lang, localized, out, print_localized
@@ -167,7 +167,15 @@ def sign(
     json: Json = False,
 ) -> None:
     """Upload the doctor's signature. The organization's signature is added automatically."""
-    run_and_confirm(config, SignDocument(id=id_, signature=read_limited(file, MAX_SIGNATURE_BYTES)), json)
+    from medmost.terminal.results import print_confirmation
+
+    code, result = perform(config, SignDocument(id=id_, signature=read_limited(file, MAX_SIGNATURE_BYTES)))
+    if result.get("lacks_signing_time"):
+        warning = _(
+            "The signature has no signing time, which REMD may require. Enable it in your signing program."
+        )
+        err.print(localized(warning), style="yellow")
+    finish((code, result), json, at_terminal=print_confirmation)
 
 
 def show(response: DocumentList) -> None:

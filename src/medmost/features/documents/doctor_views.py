@@ -40,6 +40,7 @@ class UploadResult(msgspec.Struct, frozen=True):
 
     file_name: str
     error: MedmostError | None
+    lacks_signing_time: bool = False
 
 
 def _snils(request: WebRequest) -> str:
@@ -114,11 +115,11 @@ async def upload(request: WebRequest, ports: Ports) -> Response[str]:
     for file in files:
         try:
             id_ = _document_id(file.filename)
-            await ports.run(SignDocument(id_, await read_signature(file), signer=snils))
+            signed = await ports.run(SignDocument(id_, await read_signature(file), signer=snils))
         except (Refused, Fatal) as error:
             results.append(UploadResult(file.filename, error))
         else:
-            results.append(UploadResult(file.filename, None))
+            results.append(UploadResult(file.filename, None, signed.lacks_signing_time))
     return await _render(request, ports, results)
 
 

@@ -233,8 +233,9 @@ class ListDisclosed(Request[DisclosedDocuments]):
         return int(bool(response.rows))
 
 
-class Signed(Struct):
+class Signed(Struct, omit_defaults=True):
     signed: int
+    lacks_signing_time: bool = False  # РЭМД may reject such a signature
 
 
 @operation("documents.sign", Right.WORK)

@@ -143,6 +143,12 @@ def _check_digest(signer: Any, file: bytes, *, gost_only: bool) -> None:
         raise invalid_signature(_("it does not match this file; download the file again and sign it"))
 
 
+def has_signing_time(signature: bytes) -> bool:
+    """Return whether a validated signature (DER) has the signing-time attribute."""
+    (signer,) = cms.ContentInfo.load(signature)["content"]["signer_infos"]
+    return any(attribute["type"].native == "signing_time" for attribute in signer["signed_attrs"])
+
+
 def invalid_signature(message: Message) -> Refused:
     return Refused(
         "MM-DOC-SIGNATURE",

@@ -124,7 +124,8 @@ async def sign(request: WebRequest, ports: Ports, id_: Id) -> Response[str] | Re
     """Accept an uploaded file with the doctor's signature."""
     upload = (await request.form()).get("signature")
     try:
-        await ports.run(SignDocument(id_, await read_signature(upload)))
+        signed = await ports.run(SignDocument(id_, await read_signature(upload)))
     except (Refused, Fatal) as error:
         return await _render_list(request, ports, error)
-    return Redirect("/documents?said=document_signed", status_code=303)
+    confirmation = "document_signed_without_time" if signed.lacks_signing_time else "document_signed"
+    return Redirect(f"/documents?said={confirmation}", status_code=303)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import tomllib
 from pathlib import Path
+from types import SimpleNamespace
 
 import msgspec
 import pytest
@@ -491,3 +492,31 @@ def test_result_without_a_clinic_is_restricted_by_the_entries_of_every_clinic() 
         ).restricted
     }
     assert restricted == {(None, "101")}
+
+
+@pytest.mark.parametrize(
+    ("table", "entry", "offset", "error"),
+    [
+        (f'"{CLINIC}"."{TESTS}"', '"HGB.1" = 1017128', 2, "a quoted string"),
+        (f'"{CLINIC}"."{TESTS}"', 'HGB.1 = "1017128"', 2, "in quotes"),
+        (f'{CLINIC}."{TESTS}"', 'HGB = "1017128"', 1, "put the OID .* in quotes"),
+        (f"all.{TESTS}", 'HGB = "1017128"', 1, "put the OID .* in quotes"),
+        (f'everyone."{TESTS}"', 'HGB = "1017128"', 1, "a clinic's OID"),
+        ('all."11.1080"', 'HGB = "1017128"', 1, "full OID"),
+    ],
+)
+def test_mistake_is_reported_at_its_own_line(tmp_path, table, entry, offset, error) -> None:
+    write_config(tmp_path)
+    start = f"{SYSTEMS}[gosuslugi.remd]\ndefaults_confirmed = true\n"
+    (tmp_path / "systems.toml").write_text(f"{start}[gosuslugi.remd.codes.{table}]\n{entry}")
+    with pytest.raises(Fatal, match=f"systems.toml:{len(start.splitlines()) + offset}: .*{error}"):
+        load_config(tmp_path, ENVIRON)
+
+
+async def test_check_warns_about_a_clinic_that_does_not_exist(tmp_path) -> None:
+    scopes = ("all", CLINIC, CLINIC + "1")
+    own_codes = OwnCodes({scope: {TESTS: {"HGB": HEMOGLOBIN}} for scope in scopes})
+    async with clinic(tmp_path, own_codes=own_codes) as env:
+        app = SimpleNamespace(context=env.context, database=env.database, drafts=DRAFTS[env.engine])
+        (finding,) = await _check_own_codes(app)
+        assert f"no clinic has the OID {CLINIC}1," in str(finding)

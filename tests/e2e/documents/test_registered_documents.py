@@ -1,7 +1,7 @@
 """Tests that a lab result appears as a registered document in the simulated patient portal.
 
-A correction replaces the document, and a cancellation is reported to an operator. The simulated REMD applies
-the ministry's validation rules if they are available.
+A correction and a cancellation each replace the document. The simulated REMD applies the ministry's
+validation rules if they are available.
 """
 
 from __future__ import annotations
@@ -9,7 +9,7 @@ from __future__ import annotations
 from pathlib import Path
 
 from support.documents.schematron import FOLDER
-from support.e2e.processes import medmost, simulator_process, try_operation, until
+from support.e2e.processes import medmost, simulator_process, until
 from support.e2e.register_kills import RESULT_KINDS, link_patient_with_lab_result
 from support.e2e.user_actions import cabinet
 
@@ -32,10 +32,5 @@ async def test_lab_result_appears_on_portal_as_document(tmp_path: Path) -> None:
             await until(lambda: is_visible("Исправлено лабораторией"), "its correction", 90)
             assert await is_visible("версия 2")
             await systems.change("emias", "results", ref, status="CANCELLED")
-
-            async def needs_an_operator() -> bool:
-                """Edition 75, which the portal shows, cannot report a canceled study."""
-                rejected = await try_operation(systems, "pairs.list", state="refused")
-                return "MM-DOC-CANCEL" in str(rejected)
-
-            await until(needs_an_operator, "the cancellation in the operator's list", 90)
+            await until(lambda: is_visible("версия 3"), "its cancellation", 90)
+            assert not await is_visible("Гемоглобин")

@@ -207,3 +207,19 @@ async def test_only_errors_of_the_whole_organization_block_it(
         await sign_all(env, tmp_path)
         await register.work(code, text)
         assert bool(await env.database.read(blocked_organizations.active_blocks)) == blocks
+
+
+async def test_cancellation_in_edition_75_is_left_to_an_operator(tmp_path: Path) -> None:
+    register = Register()
+    async with clinic(tmp_path, remd=register.at(tmp_path), editions={"result": ["75"]}) as env:
+        register.connect(env)
+        ref = env.emias.put("result", record("result"))
+        await deliver(env)
+        await sign_all(env, tmp_path)
+        await register.work()
+        env.emias.edit("result", ref, status="CANCELLED")
+        await deliver(env)
+        rows = await env.database.read(
+            lambda tx: env.context.load_pairs(tx, pairs.latest_ids(tx, "result", 1))
+        )
+        assert ["MM-DOC-CANCEL" in str(row.pair.rejection) for row in rows.values()] == [True]

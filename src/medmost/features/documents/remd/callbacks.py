@@ -10,6 +10,7 @@ from typing import Final
 from uuid import uuid4
 
 import structlog
+from lxml import etree
 from markupsafe import Markup
 
 from medmost.domain.errors import MedmostError, Refused, Transient
@@ -140,7 +141,7 @@ class RemdEndpoint:
     async def _respond_to(self, message: SoapMessage, action: str, body: Markup) -> bytes:
         """Return a signed envelope in the caller's SOAP version.
 
-        If the signer fails, the envelope is unsigned. ИПС may accept it, whereas an error would certainly
+        If signing fails, the envelope is unsigned. ИПС may accept it, whereas an error would certainly
         keep citizens from opening their registered documents.
         """
         addressing = Addressing(
@@ -165,8 +166,9 @@ class RemdEndpoint:
             # An installation's own envelope may have been written only for requests.
             if not _is_response_to(envelope, message):
                 envelope = await sign(Templates())
-        except MedmostError as error:
-            log.warning("the signer failed, so the response to РЭМД is unsigned", code=error.code)
+        except (MedmostError, etree.LxmlError) as error:  # a relative namespace has no canonical form
+            code = error.code if isinstance(error, MedmostError) else type(error).__name__
+            log.warning("signing failed, so the response to РЭМД is unsigned", code=code)
             return build_envelope(body, message.version, relates_to=addressing.relates_to)
         return envelope
 

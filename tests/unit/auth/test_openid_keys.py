@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 from joserfc.jwk import RSAKey
 
-from medmost.auth.oidc import parse_signing_keys
+from medmost.auth.openid_client import parse_signing_keys
 from medmost.domain.errors import Transient
 
 VALID_KEY = RSAKey.generate_key(2048, {"kid": "good", "use": "sig"}).as_dict(private=False)

@@ -25,6 +25,7 @@ PREDICTABLE_GENERATORS = {"random", "uuid1", "uuid3"}
 SECRET_MODULES = (
     "auth/sessions.py",
     "auth/oidc.py",
+    "auth/openid_client.py",
     "features/citizen/sessions.py",
     "crypto/cipher.py",
     "features/keys/key_file.py",
@@ -41,7 +42,7 @@ OPENS_A_CONNECTION = re.compile(
 CONNECTING_MODULES = {
     "aiohttp_transport.py": "systems",
     "registration.py": "systems",
-    "oidc.py": "openid.issuer",
+    "openid_client.py": "openid.issuer",
     "postgresql_connection.py": "state.url",
     "vault.py": "state.key",
     "rfc3161.py": "journal.stamps",

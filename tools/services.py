@@ -2,13 +2,14 @@
 
     services.py start [postgresql] [rabbitmq] [kafka]    start these (default: all three); idempotent
     services.py start hapi medplum                       start FHIR R4 servers (never by default)
+    services.py start oidc_provider keycloak             start ESIA gateways (see servers/openid.py)
     services.py start hapi_on_disk gateway               start the servers of the maintenance drill
     services.py start limiting_gateway                   start nginx with rate limits before MEDMOST_HAPI_URL
     services.py start vault                              start a key service (never by default)
     services.py start nginx compose_postgresql pgbouncer start servers configured from deploy/
     services.py start mutual_tls gost_tls                start servers that need a certificate or a gateway
     services.py start rabbitmq_cluster kafka_cluster     start three nodes each; NAME.0 is a node to restart
-    services.py build                                    fetch and build hapi, medplum and vault
+    services.py build                                    fetch hapi, medplum, oidc_provider and vault
     services.py env                                      print MEDMOST_POSTGRESQL_URL and the other URLs
     services.py restart NAME…                            kill and restart with the same data
     services.py stop                                     stop the servers started here and delete their data
@@ -34,6 +35,7 @@ from pathlib import Path
 from servers import clusters, single_nodes
 from servers.background import end
 from servers.fhir import build_hapi, build_medplum
+from servers.openid import build_oidc_provider
 from servers.startup import ROOT, Entry, ServiceError, is_ready
 from servers.vault import fetch_vault
 
@@ -149,6 +151,7 @@ def main() -> None:
             stop(folder)
         elif args.do == "build":
             fetch_vault()
+            build_oidc_provider()
             build_medplum()
             build_hapi()
         if args.do not in ("stop", "build"):

@@ -1,4 +1,4 @@
-"""Servers shared by a test run: PostgreSQL, brokers, Vault and FHIR servers. Each starts on first use.
+"""Servers shared by a test run: PostgreSQL, brokers, Vault, FHIR and OpenID. Each starts on first use.
 
 The servers from `make services` are used if their URLs are set in the environment. If a server is
 unavailable, the test is skipped with the reason, or fails if MEDMOST_REQUIRE_SERVICES=1 (as in `.ci/run`).
@@ -26,8 +26,8 @@ from support.paths import ROOT
 TOOL = ROOT / "tools" / "services.py"
 FOLDER = "MEDMOST_TEST_SERVICES"
 """The environment variable with the servers' state directory, which all processes of the run share."""
-FHIR_TIMEOUT_SECONDS = {"hapi": 880, "medplum": 280}
-"""The startup timeouts of the FHIR servers, in seconds.
+START_TIMEOUT_SECONDS = {"hapi": 880, "medplum": 280, "oidc_provider": 280, "keycloak": 880}
+"""The startup timeouts of the FHIR and OpenID servers, in seconds.
 
 Each has its own state directory, because servers that share a directory wait for each other to start.
 """
@@ -41,7 +41,7 @@ def choose_state_directory() -> None:
 def broker(name: str) -> str:
     """Return the URL of a server, starting it if necessary.
 
-    `name` is "postgresql", "rabbitmq", "kafka", "vault", "hapi" or "medplum".
+    `name` is "postgresql", "rabbitmq", "kafka", "vault", "hapi", "medplum", "oidc_provider" or "keycloak".
     """
     return os.environ.get(f"MEDMOST_{name.upper()}_URL") or _start(name, _folder(name))
 
@@ -104,7 +104,7 @@ def end() -> None:
     """Stop the servers at the end of the run. A nested run does not stop the servers of the outer run."""
     folder = Path(os.environ[FOLDER])
     if folder.exists() and folder.name.endswith(f"-{os.getpid()}"):
-        for directory in (folder, *(_folder(name) for name in FHIR_TIMEOUT_SECONDS)):
+        for directory in (folder, *(_folder(name) for name in START_TIMEOUT_SECONDS)):
             if directory.exists():
                 _services(directory, "stop")
         shutil.rmtree(folder, ignore_errors=True)
@@ -112,10 +112,10 @@ def end() -> None:
 
 def _folder(name: str) -> Path:
     common = Path(os.environ[FOLDER])
-    return common / name if name in FHIR_TIMEOUT_SECONDS else common
+    return common / name if name in START_TIMEOUT_SECONDS else common
 
 
 def _services(folder: Path, *arguments: str) -> subprocess.CompletedProcess[str]:
     command = [sys.executable, str(TOOL), *arguments, "--folder", str(folder)]
-    seconds = FHIR_TIMEOUT_SECONDS.get(folder.name, 280)
+    seconds = START_TIMEOUT_SECONDS.get(folder.name, 280)
     return subprocess.run(command, capture_output=True, text=True, timeout=seconds, check=False)

@@ -15,7 +15,7 @@ from typing import Any
 
 import certificates
 
-from servers import deployed, fhir, tls, vault
+from servers import deployed, fhir, openid, tls, vault
 from servers.background import children, end, launch
 from servers.startup import (
     ROOT,
@@ -252,6 +252,7 @@ HEALTH_CHECKS: Mapping[str, Callable[[Entry], bool]] = {
     **deployed.HEALTH_CHECKS,
     **tls.HEALTH_CHECKS,
     **dict.fromkeys(fhir.STARTS, fhir.is_responding),
+    **dict.fromkeys(openid.STARTS, openid.is_responding),
     "postgresql": _postgresql_is_ready,
     "rabbitmq": lambda entry: (first_response(entry["port"], b"AMQP\x00\x00\x09\x01") or b"")[:1] == b"\x01",
     "kafka": lambda entry: (
@@ -264,6 +265,7 @@ STARTS: Mapping[str, Callable[[Path, Entry], None]] = {
     "kafka": _start_kafka,
     "vault": vault.start_vault,
     **fhir.STARTS,
+    **openid.STARTS,
     **deployed.STARTS,
     **tls.STARTS,
 }
@@ -282,4 +284,10 @@ def restart(name: str, folder: Path, entry: Entry) -> None:
     options = dict(entry["again"])
     serve(entry, options.pop("command"), Path(options.pop("log")), **options)
     health_check = HEALTH_CHECKS[entry.get("broker", name)]
-    wait(name, folder, entry, health_check, fhir.START_SECONDS.get(name, START_SECONDS))
+    wait(
+        name,
+        folder,
+        entry,
+        health_check,
+        (fhir.START_SECONDS | openid.START_SECONDS).get(name, START_SECONDS),
+    )

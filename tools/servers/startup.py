@@ -9,7 +9,9 @@ import socket
 import subprocess
 import tempfile
 import time
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import contextmanager
+from fcntl import LOCK_EX, flock
 from pathlib import Path
 from typing import Any
 
@@ -18,6 +20,8 @@ import ports
 from servers.background import is_running, launch
 
 ROOT = Path(__file__).resolve().parents[2]
+BUILT = ROOT / ".services"
+MIN_NODE_VERSION = 20
 START_SECONDS = 90.0
 FETCH_SECONDS = 600.0
 Entry = dict[str, Any]
@@ -135,3 +139,44 @@ def maven_libraries(name: str, pom: Path, libraries: Path) -> Path:
     execute([*command, f"-DoutputDirectory={libraries}"], f"fetching {name}", FETCH_SECONDS, env=environ)
     shutil.copyfile(pom, fetched)  # written last, to mark this version as complete
     return libraries
+
+
+@contextmanager
+def build_lock(name: str) -> Iterator[None]:
+    """Hold a server's build lock, because several test runs may share this checkout."""
+    BUILT.mkdir(exist_ok=True)
+    with (BUILT / f"{name}.lock").open("w") as lock:
+        flock(lock, LOCK_EX)
+        yield
+
+
+def npm_packages(name: str, source: Path) -> Path:
+    """Install the locked packages and the `server.mjs` of a directory, and return where they are."""
+    installed = BUILT / source.name
+    lock = source / "package-lock.json"
+    with build_lock(source.name):
+        marker = installed / "installed.json"
+        if not marker.is_file() or marker.read_bytes() != lock.read_bytes():
+            npm = program_path("npm", f"npm, which fetches {name},")
+            shutil.rmtree(installed, ignore_errors=True)
+            installed.mkdir()
+            for file in ("package.json", "package-lock.json"):
+                shutil.copyfile(source / file, installed / file)
+            quiet = ["--no-audit", "--no-fund", "--ignore-scripts", "--loglevel=error"]
+            execute([npm, "ci", *quiet], f"fetching {name}", FETCH_SECONDS, cwd=installed)
+            shutil.copyfile(lock, marker)  # written last, to mark this version as installed
+        shutil.copyfile(source / "server.mjs", installed / "server.mjs")
+    return installed
+
+
+def node_path(name: str) -> str:
+    """Return the path of Node.js, or raise `ServiceError` if it is too old for the server `name`."""
+    node = program_path("node", f"Node.js, which {name} runs on,")
+    version = subprocess.run(
+        [node, "--version"], capture_output=True, text=True, timeout=30, check=False
+    ).stdout.strip()
+    if int(version.lstrip("v").partition(".")[0] or 0) < MIN_NODE_VERSION:
+        raise ServiceError(
+            f"{name} needs Node.js {MIN_NODE_VERSION} or newer, found {version or 'an unknown version'}"
+        )
+    return node

@@ -117,6 +117,22 @@ def _compare_with_same_number(
     return IdentityVerdict("ambiguous", mismatches) if mismatches else IdentityVerdict("same")
 
 
+def same_person_by_identity(a: Person, b: Person) -> IdentityVerdict:
+    """Like `same_person`, for a policy number that is no evidence, because anyone could have entered it.
+
+    Both records must have the same SNILS, birth date and first name. A namesake differs in the SNILS, and a
+    card with a relative's SNILS differs in the birth date or, for a twin, in the first name.
+    """
+    verdict = same_person(a, b)
+    agreements = {
+        "snils": _compare_values(a.snils, b.snils) == "agree",
+        "birth_date": _compare_values(a.birth_date, b.birth_date) == "agree",
+        "first_name": _is_name(a.first_name) and _compare_names(a, b, "first_name") == "agree",
+    }
+    unproven = tuple(name for name, agrees in agreements.items() if not agrees)
+    return IdentityVerdict("ambiguous", unproven) if unproven and verdict.answer == "same" else verdict
+
+
 def name_and_birth(person: Person) -> str | None:
     """Return the lookup key for a patient without a SNILS. The key is not unique.
 

@@ -12,6 +12,7 @@ import pytest_asyncio
 
 from support.console.permissions import lines
 from support.e2e.citizen_page import Browser, browser
+from support.e2e.gateways import patients
 from support.e2e.processes import (
     Body,
     MedmostService,
@@ -187,6 +188,22 @@ async def test_policy_of_another_person_is_rejected_without_details(deployment: 
         assert (await browser.give_consent()).status == 429
     assert number not in [entry["policy_number"] for entry in await list_links(deployment)]
     assert number not in deployment.running.logged()
+
+
+@pytest.mark.parametrize("mode", ["unverified", "absent"])
+async def test_policy_that_esia_has_not_verified_is_linked(deployment: Deployment, mode: str) -> None:
+    systems = deployment.systems
+    with_snils = {person["oid"] for person in await patients(systems)}
+    citizen = next(person for person in deployment.free if person["oid"] in with_snils)
+    deployment.free.remove(citizen)
+    async with deployment.browser() as browser:
+        await systems.call("gosuslugi", "PUT", "/stand/esia", {"policies": mode})
+        await browser.sign_in(citizen)
+        await systems.call("gosuslugi", "PUT", "/stand/esia", {"policies": "verified"})
+        assert '"policies":[]' in (await browser.get("/link/export")).text
+        typed = {"number": citizen["policy_number"]} if mode == "absent" else {}
+        assert ('name="number"' in (await browser.get("/link/consent", at="0")).text) is bool(typed)
+        assert 'data-state="linked"' in (await browser.give_consent(0, **typed)).text
 
 
 async def test_forged_forms_and_anonymous_requests_are_rejected(deployment: Deployment) -> None:

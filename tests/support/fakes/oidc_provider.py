@@ -23,7 +23,8 @@ SECRET = "a secret of two & more words"
 class Person:
     sub: str
     claims: dict[str, Any]
-    user_info: dict[str, Any] = field(default_factory=dict)  # claims that the ID token omits
+    user_info: dict[str, Any] | None = field(default_factory=dict)
+    """The claims that the ID token omits. If it is None, the UserInfo endpoint fails."""
 
 
 class Client(ClientMixin):  # type: ignore[misc]  # untyped
@@ -34,7 +35,7 @@ class Client(ClientMixin):  # type: ignore[misc]  # untyped
         return scope
 
     def check_redirect_uri(self, redirect_uri: str) -> bool:
-        return redirect_uri.endswith("/sign-in/openid/return")
+        return redirect_uri.endswith(("/sign-in/openid/return", "/link/esia"))
 
     def check_client_secret(self, client_secret: str) -> bool:
         return client_secret == SECRET
@@ -83,6 +84,8 @@ def _add_user_info(app: Flask) -> Callable[..., None]:
     @app.get("/userinfo")
     def user_info() -> Any:
         person = users_by_token[request.headers["Authorization"]]
+        if person.user_info is None:
+            return jsonify({}), 502
         return jsonify({"sub": person.sub, **person.user_info})
 
     return save_token

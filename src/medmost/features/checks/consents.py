@@ -14,6 +14,7 @@ from medmost.features.citizen.consent import is_version_reused
 from medmost.features.links.consent_template import load_template
 from medmost.features.links.consent_terms import SERVICES, UNNAMED_RECIPIENT, Terms, find_gaps
 from medmost.features.links.earlier_consents import recreated_links
+from medmost.features.links.families import is_childs_paper
 from medmost.store.records import links
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.authorization import expiry_of
@@ -54,17 +55,28 @@ def check_expiring_consents(tx: Transaction, context: Context) -> list[CheckFind
     """Warn about the consents whose term ends soon."""
     now = context.clock.now()
     soon = now + EXPIRY_WARNING_DAYS * DAY_SECONDS
-    count = 0
-    after = 0
-    while batch := links.age_limited(tx, context.cipher, after, LINKS_PER_READ):
-        valid = (link for link in batch if expiry_of(link, context.ages, now) is None)
-        count += sum(expiry_of(link, context.ages, soon) is Suspension.EXPIRED for link in valid)
-        after = batch[-1].id
+    valid = (link for link in _limited_links(tx, context) if expiry_of(link, context.ages, now) is None)
+    count = sum(expiry_of(link, context.ages, soon) is Suspension.EXPIRED for link in valid)
     if not count:
         return []
     message = _("consents that expire within {days} days: {count}")
     todo = _("collect new consents and import them before the last day, or sending will stop")
     return [_finding("MM-LINK-EXPIRING", message.format(days=EXPIRY_WARNING_DAYS, count=count), todo)]
+
+
+def count_represented_links(tx: Transaction, context: Context) -> int:
+    """Count the active links whose consent a representative has given, online or on paper."""
+    return sum(
+        bool(link.consent.get("representative")) or is_childs_paper(link, context.ages)
+        for link in _limited_links(tx, context)
+    )
+
+
+def _limited_links(tx: Transaction, context: Context) -> Iterator[links.StoredLink]:
+    after = 0
+    while batch := links.age_limited(tx, context.cipher, after, LINKS_PER_READ):
+        yield from batch
+        after = batch[-1].id
 
 
 def _check_template(tx: Transaction, terms: Terms) -> Iterator[CheckFinding]:

@@ -11,13 +11,14 @@ from medmost.config import Config
 from medmost.config.file_changes import changed_files
 from medmost.config.system_files import systems_of
 from medmost.domain import routes
-from medmost.features.checks.access import check_broker, check_client_certificates, check_sign_in
+from medmost.features.checks.access import check_broker, check_client_certificates
 from medmost.features.checks.clinic_api import check_clinic_api
 from medmost.features.checks.connectivity import check
 from medmost.features.checks.consents import check_consents, check_expiring_consents, check_recreated_links
 from medmost.features.checks.federal_services import check_services
 from medmost.features.checks.findings import general_finding
 from medmost.features.checks.schemas import CheckedSystems, CheckFinding, CheckSystems
+from medmost.features.checks.sign_in import check_sign_in
 from medmost.features.checks.standbys import check_standbys
 from medmost.features.documents.dictionaries import store as dictionaries
 from medmost.features.journal.anchoring import check_anchoring

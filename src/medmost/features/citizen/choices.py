@@ -46,7 +46,8 @@ POLICY_HELP_LABELS: Final = Choices(
             "Gosuslugi account."
         ),
         "unverified": CitizenLabel(
-            "Only a policy verified by Gosuslugi can be linked. Check its number in your account."
+            "A child's policy can be linked only after Gosuslugi has verified it. Check its number in your "
+            "account."
         ),
     }
 )

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 
 import msgspec
+from msgspec.structs import replace
 
 from medmost.domain.consent import Suspension, age
 from medmost.domain.identity import compare_with_consenter
@@ -24,11 +25,11 @@ from medmost.systems.gosuslugi.policy_holders import EsiaPolicyHolder, Policy
 class PolicyChoice(msgspec.Struct, frozen=True, kw_only=True):
     """A policy on the page. `number` is only displayed, and forms refer to the policy by its index, `at`."""
 
-    at: int
-    number: str
+    at: int = 0
+    number: str  # empty if the citizen must type it
     insurer: str
     holder: EsiaPolicyHolder
-    verified: bool
+    verified: bool  # ЕСИА has verified the number
     link: StoredLink | None  # the active link, under any current or previous number
     other: bool = False  # the holder has linked a different policy
     of_age: bool = True  # the holder's age permits this account to consent
@@ -39,48 +40,90 @@ class PolicyChoice(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def choices_of(tx: Transaction, context: Context, holders: Iterable[EsiaPolicyHolder]) -> list[PolicyChoice]:
-    """Return the holders' policies in ЕСИА order. A policy with several numbers is listed only once."""
-    choices: list[PolicyChoice] = []
+    """Return the holders' policies in ЕСИА order. A policy with several numbers is listed only once.
+
+    A citizen without a policy gets a choice without a number, which they can type. Their link takes its
+    place later, so the indexes in the forms of an open page still refer to the same people.
+    """
     work = WorkingSet(tx, context)
+    choices: list[PolicyChoice] = []
+    unlisted: list[PolicyChoice] = []
     for holder in holders:
-        account_link = next(iter(links.of_accounts(tx, context.cipher, [holder.oid])), None)
-        barrier = consent_barrier(work, holder)
-        represented = account_link is not None and not _is_own_consent(work, account_link, holder)
-        if holder.child and barrier and account_link is not None:
-            ended = represented and expiry_of(account_link, context.ages, work.now)
-            account_link = account_link if ended else None  # the patient's own link is private
-        listed = set[bytes]()
-        for policy in holder.policies or _linked_policy(holder, account_link):
-            number = _current_number(work, policy.number, account_link)
-            index = links.patient_index(context.cipher, number)
-            if index in listed:
-                continue
-            group = work.group(index)
-            listed |= group
-            link = (
-                account_link
-                if account_link and links.patient_index(context.cipher, account_link.policy_number) in group
-                else None
-            )
-            choices.append(
-                PolicyChoice(
-                    at=len(choices),
-                    number=number,
-                    insurer=policy.insurer,
-                    holder=holder,
-                    verified=policy.verified,
-                    link=link,
-                    other=account_link is not None
-                    and link is None
-                    and account_link.suspension is None
-                    and not can_extend_account_link(tx, context, holder.oid, number),
-                    of_age=not barrier,
-                    obstacle=barrier if link is None else _obstacle(work, holder, number, link),
-                    represented=link is not None and represented,
-                    progress=None if link is None else _progress(work, group),
-                )
-            )
-    return choices
+        account_link = _account_link(work, holder)
+        linked_policy = _linked_policy(holder, account_link)
+        policies = [
+            replace(policy, number=_current_number(work, policy.number, account_link))
+            for policy in holder.policies or linked_policy
+        ]
+        listed = list(_choices(work, holder, policies, account_link))
+        if not holder.child and not listed:
+            listed = [_blank_choice(work, holder)]
+        elif not holder.child and not any(choice.link for choice in listed):
+            unverified = [replace(policy, verified=False) for policy in linked_policy]
+            unlisted += _choices(work, holder, unverified, account_link)
+        choices += listed
+    return [replace(choice, at=at) for at, choice in enumerate((*choices, *unlisted))]
+
+
+def typed_choice(tx: Transaction, context: Context, holder: EsiaPolicyHolder, number: str) -> PolicyChoice:
+    """Return the choice for a typed number. Call this only after the clinic's card has matched the holder."""
+    work = WorkingSet(tx, context)
+    return next(_choices(work, holder, [Policy(number=number, verified=False)], _account_link(work, holder)))
+
+
+def may_type_number(holder: EsiaPolicyHolder) -> bool:
+    return not holder.child and not holder.policies
+
+
+def _account_link(work: WorkingSet, holder: EsiaPolicyHolder) -> StoredLink | None:
+    """Return the holder's active link, unless it is a child's own, which is private."""
+    link = next(iter(links.of_accounts(work.tx, work.context.cipher, [holder.oid])), None)
+    if link is None or not (holder.child and consent_barrier(work, holder)):
+        return link
+    has_ended = not _is_own_consent(work, link, holder) and expiry_of(link, work.context.ages, work.now)
+    return link if has_ended else None
+
+
+def _choices(
+    work: WorkingSet, holder: EsiaPolicyHolder, policies: Iterable[Policy], account_link: StoredLink | None
+) -> Iterator[PolicyChoice]:
+    context = work.context
+    barrier = consent_barrier(work, holder)
+    listed = set[bytes]()
+    for policy in policies:
+        number = policy.number
+        index = links.patient_index(context.cipher, number)
+        if index in listed:
+            continue
+        group = work.group(index)
+        listed |= group
+        link = (
+            account_link
+            if account_link and links.patient_index(context.cipher, account_link.policy_number) in group
+            else None
+        )
+        yield PolicyChoice(
+            number=number,
+            insurer=policy.insurer,
+            holder=holder,
+            verified=policy.verified,
+            link=link,
+            other=account_link is not None
+            and link is None
+            and account_link.suspension is None
+            and not can_extend_account_link(work.tx, context, holder.oid, number),
+            of_age=not barrier,
+            obstacle=barrier if link is None else _obstacle(work, holder, number, link),
+            represented=link is not None and not _is_own_consent(work, link, holder),
+            progress=None if link is None else _progress(work, group),
+        )
+
+
+def _blank_choice(work: WorkingSet, holder: EsiaPolicyHolder) -> PolicyChoice:
+    barrier = consent_barrier(work, holder)
+    return PolicyChoice(
+        number="", insurer="", holder=holder, verified=False, link=None, of_age=not barrier, obstacle=barrier
+    )
 
 
 def _progress(work: WorkingSet, numbers: frozenset[bytes]) -> tuple[int, int] | None:
@@ -136,17 +179,28 @@ def _is_own_consent(work: WorkingSet, link: StoredLink, holder: EsiaPolicyHolder
     if online and link.consent.get("representative"):
         return False
     min_age = limits.own_consent if online else limits.representation_ends
-    return holder.birth_date is None or age(holder.birth_date, link.consented_at) >= min_age
+    birth_dates = [holder.birth_date]
+    if holder.child and link.holder is not None and link.holder.birth_date is not None:
+        birth_dates.append(link.holder.birth_date)  # the date in the parent's account is the parent's entry
+    return any(born is None or age(born, link.consented_at) >= min_age for born in birth_dates)
 
 
 def _linked_policy(holder: EsiaPolicyHolder, account_link: StoredLink | None) -> tuple[Policy, ...]:
-    """Return the linked policy if ЕСИА lists none, so that its holder can still see and withdraw the link."""
+    """Return the linked policy, so that its holder can see and withdraw the link even if ЕСИА omits it.
+
+    The number of a citizen's own online consent counts as unverified, because it may have been typed.
+    """
     if account_link is None or account_link.holder is None:
         return ()
     verdict = compare_with_consenter(
         account_link.holder, person_of_holder(holder, account_link.policy_number)
     )
-    return (Policy(number=account_link.policy_number, verified=True),) if verdict.answer == "same" else ()
+    may_be_typed = account_link.consent.get("by") == "esia" and not account_link.consent.get("representative")
+    return (
+        (Policy(number=account_link.policy_number, verified=not may_be_typed),)
+        if verdict.answer == "same"
+        else ()
+    )
 
 
 def _current_number(work: WorkingSet, number: str, account_link: StoredLink | None) -> str:

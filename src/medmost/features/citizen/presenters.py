@@ -42,7 +42,7 @@ _INTERNAL_COLUMNS: Final = ("id", "origin", "status_id", "final")
 
 class ChoiceView(msgspec.Struct, frozen=True, kw_only=True):
     at: int
-    number: str  # masked to protect it from onlookers
+    number: str  # masked to protect it from onlookers, or empty if the citizen must type it
     insurer: str
     holder: str
     child: bool
@@ -61,7 +61,7 @@ def choices_of(choices: list[PolicyChoice], lang: Lang, terms: Terms) -> list[Ch
     return [
         ChoiceView(
             at=choice.at,
-            number=part_of(choice.number),
+            number=choice.number and part_of(choice.number),
             insurer=choice.insurer,
             holder=choice.holder.name,
             child=choice.holder.child,
@@ -306,7 +306,7 @@ def _state(choice: PolicyChoice) -> str:
         return "linked"
     if choice.other:
         return "other"
-    return "free" if choice.verified else "unverified"
+    return "unverified" if choice.holder.child and not choice.verified else "free"
 
 
 def _when(text: str, lang: Lang) -> str:

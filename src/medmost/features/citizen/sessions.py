@@ -86,17 +86,21 @@ class CitizenSessions:
     def end(self, cookie: str | None) -> None:
         self._sessions.pop(cookie or "", None)
 
-    def may_try(self, account: str, now: float) -> bool:
-        """Return whether the account has verification attempts left."""
-        return _is_within_limit(
-            self._rejections.get(account, deque()), MAX_REJECTIONS, REJECTION_WINDOW_SECONDS, now
-        )
-
-    def record_rejection(self, account: str, now: float) -> None:
-        self._rejections.setdefault(account, deque()).append(now)
+    def count_attempt(self, account: str, now: float) -> bool:
+        """Count a verification as rejected before it starts, or return False if no attempts are left."""
+        times = self._rejections.setdefault(account, deque())
+        if not _is_within_limit(times, MAX_REJECTIONS, REJECTION_WINDOW_SECONDS, now):
+            return False
+        times.append(now)
         self._rejections.move_to_end(account)
         while len(self._rejections) > MAX_SESSIONS:
             self._rejections.popitem(last=False)
+        return True
+
+    def refund_attempt(self, account: str, counted_at: float) -> None:
+        """Stop counting an attempt that was not rejected."""
+        if counted_at in (times := self._rejections.get(account, deque())):
+            times.remove(counted_at)
 
     def _put(self, visit: CitizenSession) -> str:
         """Store a session under a new cookie. If the store is full, evict anonymous sessions first."""

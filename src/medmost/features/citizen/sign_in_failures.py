@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import asynccontextmanager
 from typing import Final
 
@@ -10,12 +10,15 @@ import structlog
 
 from medmost.domain import routes
 from medmost.domain.errors import MedmostError, Refused
+from medmost.features.citizen.gateway_claims import GatewayRejection
+from medmost.store import settings
 from medmost.store.database import Database
 from medmost.store.history import streaks
 from medmost.store.transaction import Transaction
 
 log = structlog.get_logger("medmost.linking")
 CITIZEN_CAUSES: Final = ("MM-LINK-DECLINED", "MM-LINK-UNTRUSTED")
+_MISSING_CLAIMS: Final = "sign_in.missing_claims"
 
 
 class SignInMonitor:
@@ -33,10 +36,22 @@ class SignInMonitor:
         except MedmostError as error:
             if error.code not in CITIZEN_CAUSES:
                 await streaks.report(self._database, routes.SIGN_IN, self._now(), _cause(error))
+                await self._store_claims(error.claims if isinstance(error, GatewayRejection) else ())
             raise
 
     async def record_success(self) -> None:
         await streaks.report(self._database, routes.SIGN_IN, self._now(), None)
+        await self._store_claims(())
+
+    async def _store_claims(self, claims: Sequence[str]) -> None:
+        names = ", ".join(claims)
+        if await self._database.read(missing_claims) != names:
+            await self._database.write(lambda tx: settings.set_setting(tx, _MISSING_CLAIMS, names))
+
+
+def missing_claims(tx: Transaction) -> str:
+    """Return the names of the claims that the last failed sign-in lacked, unless one has succeeded since."""
+    return settings.setting(tx, _MISSING_CLAIMS) or ""
 
 
 def ongoing_cause(tx: Transaction) -> str | None:

@@ -51,6 +51,7 @@ _STATUS: Final = {
     "MM-LINK-ATTEMPTS": 429,
     "MM-LINK-SESSION": 400,
     "MM-LINK-FORM": 400,
+    "MM-LINK-POLICY": 400,
     "MM-LINK-RECEIPT": 404,
     "MM-REPORT-LIMIT": 429,
     "MM-REPORT-RECORD": 404,
@@ -111,19 +112,7 @@ async def esia(request: CitizenRequest, ports: Ports) -> Response[Any]:
 @get("/link/consent", include_in_schema=False)
 async def consent(request: CitizenRequest, ports: Ports, at: FromQuery[int]) -> Response[Any]:
     """Show the consent document."""
-    service, session = _require_session(request, ports)
-    lang = _lang(request, session)
-    choice = await _choice(service, session, at, lang)
-    sent_kinds = presenters.describe_sent_kinds(service.terms, lang)
-    return _page(
-        request,
-        ports,
-        session,
-        "consent.html",
-        choice=choice,
-        document=service.document(lang),
-        sent_kinds=sent_kinds,
-    )
+    return await _consent_page(request, ports, at)
 
 
 @post("/link/consent", include_in_schema=False, status_code=303)
@@ -135,8 +124,37 @@ async def agree(request: CitizenRequest, ports: Ports) -> Response[Any]:
             "MM-LINK-CONSENT", _("select the checkbox to confirm that you have read and accept the consent")
         )
     consent_lang: Lang = "en" if form.get("read") == "en" else "ru"
-    await service.accept_consent(session, _policy_index(form), form.get("sha256", ""), consent_lang)
+    at = _policy_index(form)
+    typed = form.get("number", "")
+    try:
+        await service.accept_consent(session, at, form.get("sha256", ""), consent_lang, typed)
+    except Refused as error:
+        if "number" not in form or error.code not in ("MM-LINK-POLICY", "MM-LINK-NOT-CONFIRMED"):
+            raise
+        log_failure(request.url.path, error)
+        return await _consent_page(request, ports, at, typed=typed, error=error)
     return Redirect("/link?done=linked", status_code=303)
+
+
+async def _consent_page(
+    request: CitizenRequest, ports: ConsolePorts, at: int, *, typed: str = "", error: Refused | None = None
+) -> Response[Any]:
+    """Render the consent form. After an error, it still contains the number that the citizen has typed."""
+    service, session = _require_session(request, ports)
+    lang = _lang(request, session)
+    return _page(
+        request,
+        ports,
+        session,
+        "consent.html",
+        status_code=_STATUS.get(error.code, 403) if error else 200,
+        choice=await _choice(service, session, at, lang),
+        document=service.document(lang),
+        sent_kinds=presenters.describe_sent_kinds(service.terms, lang),
+        typed=typed,
+        error_code=error.code if error else "",
+        error_message="" if error is None else error.ru if lang == "ru" else error.en,
+    )
 
 
 @post("/link/withdraw", include_in_schema=False, status_code=303)
@@ -330,6 +348,7 @@ def _page(
     defaults = {
         "session": session,
         "support": ports.support,
+        "lists_children": ports.linking is None or ports.linking.lists_children,
         **gettext_functions(CitizenLabel.domain, lang),
         **TEMPLATE_LABELS,
         "paragraphs": presenters.paragraphs,

@@ -6,7 +6,7 @@ reasons for a mismatch must not be disclosed, because they would help an attacke
 
 from __future__ import annotations
 
-from medmost.domain.identity import IdentityVerdict, Person, person_of, same_person
+from medmost.domain.identity import IdentityVerdict, Person, person_of, same_person, same_person_by_identity
 from medmost.domain.record import POLICY, Fields, Side
 from medmost.domain.states import PairState
 from medmost.store.database import Database
@@ -50,6 +50,13 @@ def matches(fields: Fields | None, holder: Person) -> IdentityVerdict:
     if fields is None or holder.policy_number is None:
         return IdentityVerdict("ambiguous", ("policy",))
     return same_person(person_of(fields, former=(holder.policy_number,)), holder)
+
+
+def matches_by_identity(fields: Fields | None, holder: Person) -> IdentityVerdict:
+    """Like `matches`, for a policy number that ЕСИА has not verified."""
+    if fields is None or holder.policy_number is None:
+        return IdentityVerdict("ambiguous", ("policy",))
+    return same_person_by_identity(person_of(fields, former=(holder.policy_number,)), holder)
 
 
 def _known_refs(tx: Transaction, context: Context, side: Side, number: str) -> list[str]:

@@ -14,6 +14,7 @@ from medmost_stand.auth.signature import kind_of
 from medmost_stand.data.rejection import RejectionReason, RequestRejected
 from medmost_stand.gosuslugi.esia.authorize import Parts
 from medmost_stand.gosuslugi.esia.errors import ERRORS
+from medmost_stand.gosuslugi.esia.settings import POLICY_MODES
 from medmost_stand.gosuslugi.partners import Algorithm, InformationSystem
 from medmost_stand.server.api import json_response
 from medmost_stand.server.call import Call
@@ -37,7 +38,7 @@ class EsiaAdmin:
     async def change(self, call: Call) -> web.Response:
         """Update the settings in the request body and return all settings.
 
-        The optional keys are `skew`, `legacy_rsa`, `auto_login`, `trouble` and `trouble_count`.
+        The optional keys are `skew`, `legacy_rsa`, `auto_login`, `trouble`, `trouble_count` and `policies`.
         """
         body = await call.json()
         settings = self._parts.settings
@@ -83,6 +84,8 @@ def _validate_settings(body: dict[str, Any], setting_names: set[str]) -> None:
     count = body.get("trouble_count", 0)
     if isinstance(skew, bool) or not isinstance(skew, int | float) or not 0 <= skew <= _MAX_SKEW_SECONDS:
         raise _bad_request(f"skew: нужно число секунд от 0 до {_MAX_SKEW_SECONDS}", "skew")
+    if body.get("policies", "verified") not in POLICY_MODES:
+        raise _bad_request(f"policies: нужно одно из значений: {', '.join(POLICY_MODES)}", "policies")
     if isinstance(count, bool) or not isinstance(count, int) or count < 0:
         raise _bad_request("trouble_count: нужно целое число от 0", "trouble_count")
     if not isinstance(body.get("legacy_rsa", False), bool):

@@ -18,16 +18,24 @@ SCOPES: dict[str, frozenset[str]] = {
 ALL_SCOPES = frozenset().union(*SCOPES.values())
 
 
-def documents(citizen: Citizen, scopes: frozenset[str], policies: list[Body], today: date) -> list[Body]:
+def documents(
+    citizen: Citizen,
+    scopes: frozenset[str],
+    policies: list[Body],
+    today: date,
+    *,
+    verified_policies: bool = True,
+) -> list[Body]:
     """Return the documents that `scopes` grant access to.
 
     `policies` are the portal's records with the person's policy number.
     """
+    status = {} if verified_policies else {"vrfStu": "NOT_VERIFIED"}
     permitted = [
         document
         for document in (
             *_identity_documents(citizen, today),
-            *(_policy(citizen, policy) for policy in policies),
+            *(_policy(citizen, policy) | status for policy in policies),
         )
         if SCOPES[str(document["type"])] & scopes
     ]

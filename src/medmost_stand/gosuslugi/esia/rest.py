@@ -173,7 +173,9 @@ class PersonRest:
         policies = [
             record.fields() for record in collection.equal({"Номер полиса": citizen["policy_number"]})
         ]
-        return documents.documents(citizen, scopes, policies, today)
+        mode = self._parts.settings.policies
+        listed = [] if mode == "absent" else policies
+        return documents.documents(citizen, scopes, listed, today, verified_policies=mode == "verified")
 
 
 def _embedded(call: Call) -> list[str]:

@@ -86,6 +86,7 @@ _SETTINGS = {
         "auto_login": {"type": ["string", "null"]},
         "trouble": {"type": ["string", "null"]},
         "trouble_count": {"type": "integer"},
+        "policies": {"type": "string"},
     },
 }
 _PAGE = {200: "Страница", 302: "Переход", 400: "Запрос на вход устарел", 401: "Неверный логин или пароль"}

@@ -66,11 +66,12 @@ def test_new_sessions_and_rejected_attempts_are_rate_limited() -> None:
     assert [attempt is None for attempt in attempts[-2:]] == [False, True]
     assert store.start(None, "ru", sessions.LOGIN_WINDOW_SECONDS) is not None
     for _ in range(sessions.MAX_REJECTIONS):
-        assert store.may_try("1", 0.0)
-        store.record_rejection("1", 0.0)
-    assert not store.may_try("1", 1.0)
-    assert store.may_try("2", 1.0)
-    assert store.may_try("1", sessions.REJECTION_WINDOW_SECONDS)
+        assert store.count_attempt("1", 0.0)
+    assert not store.count_attempt("1", 1.0)
+    assert store.count_attempt("2", 1.0)
+    store.refund_attempt("1", 0.0)
+    assert [store.count_attempt("1", 2.0) for _ in range(2)] == [True, False]
+    assert store.count_attempt("1", sessions.REJECTION_WINDOW_SECONDS)
 
 
 def policy_document(**overrides: Any) -> dict[str, Any]:
@@ -124,6 +125,12 @@ def test_children_are_listed_after_the_account_holder() -> None:
         "female",
     )
     assert [policy.number for policy in child_holder.policies] == ["123456789"]
+
+
+@pytest.mark.parametrize("birth_date", [{}, {"birthDate": ""}, {"birthDate": "31.02.2010"}])
+def test_child_of_unknown_age_is_not_listed(birth_date: dict[str, str]) -> None:
+    child = {"id": 77, "firstName": "Ия", "documents": policy_document(number="123456789")} | birth_date
+    assert [holder.oid for holder in parse_holders("1", {}, {}, {"elements": [child]})] == ["1"]
 
 
 VALUES = (

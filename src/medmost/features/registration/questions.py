@@ -159,7 +159,6 @@ QUESTIONS: Final = (
         "console.public_url",
         _("Console URL that both systems can reach"),
         _console_address,
-        optional=True,
     ),
     _question("console.port", _("The console's port"), _port, optional=True),
     _question(

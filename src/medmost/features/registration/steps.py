@@ -3,17 +3,22 @@
 from __future__ import annotations
 
 import os
+from typing import Final
 from urllib.parse import urlsplit
 
 import msgspec
 
 from medmost.config.custom_system import required_settings
+from medmost.config.settings import CitizenOpenIdSettings
 from medmost.config.system_files import systems_in
 from medmost.domain.record import Side
 from medmost.features.registration.config_editor import ACCESS_FILE, Installation
 from medmost.i18n.system_titles import apply_system_titles
 from medmost.translation import Message, pgettext
 from medmost.translation import gettext as _
+
+UNKNOWN_URL: Final = "<console.public_url>"
+"""The placeholder for the console's address. Only the simulator can reach the listening address."""
 
 
 class AccessStep(msgspec.Struct, frozen=True, kw_only=True):
@@ -34,13 +39,22 @@ class AccessStep(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def console_url(installation: Installation) -> str:
-    """Return the base URL that both systems send their webhooks to. Variables override the file."""
-    public, host, port = (
-        os.environ.get(f"MEDMOST_CONSOLE__{key.upper()}")
-        or installation.value("medmost.toml", "console", key)
-        for key in ("public_url", "host", "port")
-    )
+    """Return the base URL that both systems send their webhooks to, or `UNKNOWN_URL`."""
+    public, host, port = (_setting(installation, "console", key) for key in ("public_url", "host", "port"))
+    if not public and _setting(installation, "environment", "name") != "stand":
+        return UNKNOWN_URL
     return (public or f"http://{host or '127.0.0.1'}:{port or 8800}").rstrip("/")
+
+
+def gateway_issuer(installation: Installation) -> str:
+    """Return the issuer of the gateway through which citizens sign in, or an empty string."""
+    return _setting(installation, "citizen_openid", "issuer")
+
+
+def _setting(installation: Installation, section: str, key: str) -> str:
+    """Return a setting of medmost.toml. A variable overrides the file."""
+    variable = f"MEDMOST_{section}__{key}".upper()
+    return os.environ.get(variable) or installation.value("medmost.toml", section, key)
 
 
 def steps(installation: Installation) -> list[AccessStep]:
@@ -48,6 +62,7 @@ def steps(installation: Installation) -> list[AccessStep]:
     return [
         *_signature_steps(installation),
         *_gosuslugi_steps(installation),
+        *_gateway_steps(installation),
         *_emias_steps(installation),
         _webhook_step(installation),
         _controller_step(installation),
@@ -99,7 +114,7 @@ def _signature_steps(installation: Installation) -> list[AccessStep]:
 def _gosuslugi_steps(installation: Installation) -> list[AccessStep]:
     address = installation.value("systems.toml", "gosuslugi", "base_url")
     mnemonic = installation.value("systems.toml", "gosuslugi", "client")
-    return [
+    steps = [
         _step(
             "GOSUSLUGI-ADDRESS",
             _is_real_address(address),
@@ -125,6 +140,35 @@ def _gosuslugi_steps(installation: Installation) -> list[AccessStep]:
             "gosuslugi.api_key",
         ),
     ]
+    return steps if calls_esia(installation) else steps[:1]
+
+
+def calls_esia(installation: Installation) -> bool:
+    """Return whether medmost itself must be registered with ESIA, for sign-ins or for its own tokens."""
+    return installation.needs_exchange() or not gateway_issuer(installation)
+
+
+def _gateway_steps(installation: Installation) -> list[AccessStep]:
+    if not gateway_issuer(installation):
+        return []
+    client, secret = (_setting(installation, "citizen_openid", key) for key in ("client_id", "client_secret"))
+    scheme, __, name = secret.partition(":")
+    has_secret = (installation.folder / name).is_file() if scheme == "file" else bool(secret)
+    return [
+        _step(
+            "GATEWAY",
+            bool(client) and has_secret,
+            _("The client at the ESIA gateway"),
+            _(
+                "register medmost at the gateway with the values in access/gateway.txt; then set client_id "
+                "and client_secret under citizen_openid in medmost.toml"
+            ),
+        )
+    ]
+
+
+def gateway_scopes(installation: Installation) -> str:
+    return _setting(installation, "citizen_openid", "scopes") or CitizenOpenIdSettings().scopes
 
 
 def _emias_steps(installation: Installation) -> list[AccessStep]:
@@ -164,13 +208,16 @@ def _emias_steps(installation: Installation) -> list[AccessStep]:
 
 def _webhook_step(installation: Installation) -> AccessStep:
     secrets = [installation.secret(f"{side}.webhook") for side in ("gosuslugi", "emias")]
-    address = f"{console_url(installation)}/hooks/"
-    return _step(
-        "WEBHOOKS",
-        all(secrets),
-        _("Webhooks: {address}gosuslugi and {address}emias").format(address=address),
-        _("webhook secrets are generated automatically"),
+    url = console_url(installation)
+    title = _("Webhooks: {address}gosuslugi and {address}emias").format(address=f"{url}/hooks/")
+    if url != UNKNOWN_URL:
+        return _step("WEBHOOKS", all(secrets), title, _("webhook secrets are generated automatically"))
+    todo = _(
+        "enter the console's public address before you send the forms in access/: "
+        "medmost access --set console.public_url=https://HOST"
     )
+    step = _step("WEBHOOKS", False, title, todo, "console.public_url")
+    return msgspec.structs.replace(step, required=not all(secrets))  # polling works without the address
 
 
 def _controller_step(installation: Installation) -> AccessStep:

@@ -15,6 +15,7 @@ from hypothesis import strategies as st
 
 from medmost.config import load_config, write_defaults
 from medmost.domain.errors import MedmostError
+from medmost.domain.kinds import BUILTIN_KINDS
 from medmost.features.registration import certificate_request
 from medmost.features.registration.config_editor import Installation
 from medmost.features.registration.questions import BY_KEY, read_answers, validate_answer
@@ -131,7 +132,7 @@ def test_fill_completes_all_local_steps(new_installation: Installation) -> None:
         new_installation, ORGANIZATION | {"gosuslugi.signer": "ecdsa", "gosuslugi.client": "OUR_MIS"}
     )
     done = {step.code for step in progress.steps if step.done}
-    assert done == {"ORGANIZATION", "KEY", "REQUEST", "GOSUSLUGI-SYSTEM", "WEBHOOKS"}
+    assert done == {"ORGANIZATION", "KEY", "REQUEST", "GOSUSLUGI-SYSTEM"}
     assert [ru for ru, _ in progress.warnings] == [ECDSA_WARNING.ru]
     csr = x509.load_pem_x509_csr(new_installation.read_document("gosuslugi.request.pem").encode())
     values = {attribute.oid.dotted_string: attribute.value for attribute in csr.subject}
@@ -144,6 +145,35 @@ def test_fill_completes_all_local_steps(new_installation: Installation) -> None:
     assert modes == {0o600}
     assert "1027700132195" in new_installation.read_document("gosuslugi.txt")
     assert new_installation.secret("gosuslugi.key.pem") not in new_installation.read_document("gosuslugi.txt")
+
+
+def test_forms_name_no_address_until_the_public_one_is_set(new_installation: Installation) -> None:
+    def webhooks(answers):
+        steps = apply_answers(new_installation, answers).steps
+        step = next(step for step in steps if step.code == "WEBHOOKS")
+        return step, step.en + "".join(map(new_installation.read_document, ("emias.txt", "gosuslugi.txt")))
+
+    step, texts = webhooks({})
+    assert (step.done, step.required, step.questions) == (False, False, ("console.public_url",))
+    assert "127.0.0.1" not in texts
+    step, texts = webhooks({"console.public_url": "https://medmost.example.ru"})
+    assert (step.done, texts.count("https://medmost.example.ru/")) == (True, 5)
+
+
+def test_gateway_replaces_the_registration_with_esia(new_installation: Installation) -> None:
+    def missing():
+        return {step.code for step in apply_answers(new_installation, {}).steps if not step.done}
+
+    new_installation.put("medmost.toml", "citizen_openid", "issuer", "https://gate.example.ru")
+    new_installation.put("medmost.toml", "citizen_openid", "client_id", "medmost")
+    new_installation.put("medmost.toml", "citizen_openid", "client_secret", "file:secrets/gateway")
+    assert {"GATEWAY", "GOSUSLUGI-SYSTEM", "GOSUSLUGI-KEY"} <= missing()
+    assert "/link/esia" in new_installation.read_document("gateway.txt")
+    assert "/link/esia" not in new_installation.read_document("gosuslugi.txt")
+    new_installation.put_secret("gateway", "secret")
+    for kind in BUILTIN_KINDS:
+        new_installation.put("systems.toml", "gosuslugi.channels", kind, "none")
+    assert {"GATEWAY", "GOSUSLUGI-SYSTEM", "GOSUSLUGI-KEY"}.isdisjoint(missing())
 
 
 def test_repeated_fill_preserves_the_key(new_installation: Installation) -> None:

@@ -12,6 +12,7 @@ import orjson
 from medmost.domain.values.moscow_time import MOSCOW
 
 Body = dict[str, Any]
+HEALTH_COLLECTIONS = ("visits", "results", "vaccinations")
 # statuses of a request
 _RECEIVED = 2
 _COMPLETED = 3

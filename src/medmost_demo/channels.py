@@ -29,6 +29,7 @@ from medmost.terminal.output import lang, localized, print_localized
 from medmost.terminal.progress import show_progress
 from medmost.translation import gettext as _
 from medmost_demo.channel_activity import (
+    HEALTH_COLLECTIONS,
     Body,
     book_visit,
     cancel_visit,
@@ -54,6 +55,14 @@ class DemoDoctor(msgspec.Struct, frozen=True):
 
     snils: str
     citizen: Body
+
+
+async def clear_health_pages(portal_url: str) -> None:
+    """Delete the portal's generated records, which the federal channels could not have delivered."""
+    async with aiohttp.ClientSession(portal_url, raise_for_status=True) as portal:
+        for collection in HEALTH_COLLECTIONS:
+            for record in await export(portal, collection):
+                (await portal.delete(f"/stand/act/{collection}/{record['id']}")).release()
 
 
 async def reserve_doctor(
@@ -91,9 +100,15 @@ def _doctor_of(result: Body) -> str:
 async def invite_visitor(app: App, signer: DemoDoctor | None, password: str) -> list[str]:
     """Create the doctor's account, and return suggestions for trying the channels."""
     booking = localized(_("FER: book a visit in the citizen's account."))
+    overview = localized(
+        _(
+            "Open the overview. A record can be in sync and still not be visible, because Gosuslugi shows "
+            "only its own bookings and some signed documents."
+        )
+    )
     vaccinations = localized(_VACCINATIONS)
     if signer is None:
-        return [booking, vaccinations]
+        return [booking, overview, vaccinations]
     console = app.config.console.url
     await run(app, AddUser("doctor", "doctor", password, snils=signer.snils, actor="demo"))
     command = f"{sys.executable} -m medmost_stand.doctor --archive documents.zip"
@@ -104,7 +119,7 @@ async def invite_visitor(app: App, signer: DemoDoctor | None, password: str) -> 
             "upload the signatures. The result appears on the health page of {citizen}"
         ).format(console=console, password=password, command=command, citizen=citizen)
     )
-    return [booking, signing, vaccinations]
+    return [booking, signing, overview, vaccinations]
 
 
 async def run_once(app: App, consents: list[dict[str, Any]], stop: asyncio.Event) -> int:

@@ -194,6 +194,8 @@ class DemoSetup(msgspec.Struct, frozen=True):
 async def prepare_visit(
     folder: Path, options: argparse.Namespace, people: list[dict[str, Any]], portal_url: str, emias_url: str
 ) -> DemoSetup:
+    if options.channels:
+        await channels.clear_health_pages(portal_url)
     showcase = await welcome.choose_showcase(people, portal_url, emias_url, channels=options.channels)
     others = [person for person in people if person is not showcase]
     signer = await channels.reserve_doctor(folder, emias_url, others, showcase) if options.channels else None

@@ -10,7 +10,7 @@ import aiohttp
 
 from medmost.terminal.output import lang, localized, out, print_localized, print_wrapped
 from medmost.translation import gettext as _
-from medmost_demo.channel_activity import Body, export
+from medmost_demo.channel_activity import HEALTH_COLLECTIONS, Body, export
 
 PASSWORD: Final = "Demo-pult-1"  # noqa: S105  # printed by the demo
 ROLES: Final = ("operator", "senior", "viewer", "clerk", "link-officer", "admin", "security", "auditor")
@@ -24,7 +24,6 @@ _LABELS: Final = {
     "add_result": "Внести анализ",
 }
 """The tabs and buttons of the simulated systems, which are only in Russian."""
-_HEALTH_COLLECTIONS: Final = ("visits", "results", "vaccinations")
 
 
 def is_adult_user(person: Body) -> bool:
@@ -66,7 +65,7 @@ async def _count_records(url: str, policy_field: str) -> defaultdict[str, Counte
     """Count a simulated system's health records by policy number and collection."""
     counts = defaultdict[str, Counter[str]](Counter)
     async with aiohttp.ClientSession(url) as session:
-        for collection in _HEALTH_COLLECTIONS:
+        for collection in HEALTH_COLLECTIONS:
             for record in await export(session, collection):
                 counts["".join(str(record.get(policy_field)).split())][collection] += 1
     return counts

@@ -68,6 +68,30 @@ async def test_showcase_citizen_sees_records_only_after_linking(tmp_path: Path) 
     assert demo.code == 0
 
 
+@pytest.mark.release
+async def test_channels_demo_shows_only_what_the_channels_deliver(tmp_path: Path) -> None:
+    ports = [free_port() for _ in range(3)]
+    environ = os.environ | {"DEMO_PORTS": ",".join(map(str, ports)), "PYTHONUNBUFFERED": "1"}
+    arguments = ["demo", "--channels", "--life", "0", "--folder", str(tmp_path / "demo")]
+    demo = Process("demo", ["medmost.cli.start", *arguments], tmp_path / "demo.log", environ)
+
+    async def first_citizen() -> list[str]:
+        assert demo.running, demo.tail()
+        return re.findall(r"moskvich\d+", demo.log.read_text())[:1]
+
+    await demo.start()
+    try:
+        (showcase,) = await until(first_citizen, "the start screen", STARTUP_TIMEOUT_SECONDS)
+        health = await portal_page(ports[1], showcase, "/cabinet/health")
+        assert [text for text in EMPTY_SECTIONS if text not in health] == []
+        await link_policy(ports[0], ports[1], showcase)
+        health = await portal_page(ports[1], showcase, "/cabinet/health", containing="Медицинские документы")
+        assert "Записей нет. Медицинские документы" in health
+        assert "Прививок нет." in health
+    finally:
+        await demo.stop()
+
+
 async def link_policy(console_port: int, portal_port: int, login: str) -> None:
     """Sign in through ESIA on the citizen's page and accept the consent."""
     async with new_session() as session:

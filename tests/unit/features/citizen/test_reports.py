@@ -26,6 +26,8 @@ from medmost.features.citizen.reports_service import (
     list_reports,
 )
 from medmost.features.citizen.schemas import DecideReport, ListReports
+from medmost.features.documents.dictionaries.model import Dictionary
+from medmost.features.documents.edition_choice import KINDS_OF_DOCUMENTS
 from medmost.features.erasure.schemas import ErasePerson
 from medmost.features.erasure.service import erase_person
 from medmost.features.notifications.rules import NotificationRules
@@ -361,6 +363,11 @@ async def test_remd_gets_nothing_of_a_reported_record(tmp_path: Path, reported_w
     register = Register()
     async with remd.clinic(tmp_path, remd=register.at(tmp_path)) as env:
         register.connect(env)
+        columns = ["ID", "NAME", "SHOW_PATIENT", "START_DATE", "END_DATE"]
+        editions = Dictionary(
+            KINDS_OF_DOCUMENTS, "13", "ЭМД", columns, [["186", "-", "Нет", "01.01.2022", ""]]
+        )
+        await remd.load_dictionaries(env, {editions.oid: editions})
         scenario = Scenario(env, tmp_path, remd.ANNA)
         env.emias.put("result", remd.record("result"))
         await remd.deliver(env)

@@ -17,6 +17,7 @@ POLICY_STATE_LABELS: Final = Choices(
         "other": CitizenLabel("another policy of this person is linked"),
         "suspended": CitizenLabel("sending is suspended"),
         "too_young": CitizenLabel("a representative's consent is required"),
+        "unmatched": CitizenLabel("linked, records not shown"),
         "unverified": CitizenLabel("not verified by Gosuslugi"),
     }
 )
@@ -44,6 +45,11 @@ POLICY_HELP_LABELS: Final = Choices(
         "too_young": CitizenLabel(
             "A parent or another legal representative must consent for a child from their own "
             "Gosuslugi account."
+        ),
+        "unmatched": CitizenLabel(
+            "The consent is in effect, but the records are not shown here, because the details at Gosuslugi "
+            "could not be matched with the clinic's card. To see the records, ask the clinic to check the "
+            "policy number, SNILS, birth date and first name on the card."
         ),
         "unverified": CitizenLabel(
             "A child's policy can be linked only after Gosuslugi has verified it. Check its number in your "

@@ -8,8 +8,9 @@ import msgspec
 from msgspec.structs import replace
 
 from medmost.domain.consent import Suspension, age
-from medmost.domain.identity import compare_with_consenter
+from medmost.domain.identity import Person
 from medmost.domain.states import PairState
+from medmost.features.citizen.linked_cards import covers_only_holder, covers_policy_in_force
 from medmost.features.links.matching import person_of_holder
 from medmost.store.records import links, pair_queries
 from medmost.store.records.links import StoredLink
@@ -34,7 +35,8 @@ class PolicyChoice(msgspec.Struct, frozen=True, kw_only=True):
     other: bool = False  # the holder has linked a different policy
     of_age: bool = True  # the holder's age permits this account to consent
     obstacle: str = ""
-    """Why nothing is sent, or why this account cannot consent: a key of `POLICY_HELP_LABELS`."""
+    """Why nothing is sent or shown, or why this account cannot consent: a key of `POLICY_HELP_LABELS`."""
+    concealed: bool = False  # the link may cover another person's card, so it can only be withdrawn
     represented: bool = False  # a representative gave the link's consent
     progress: tuple[int, int] | None = None  # the records read and their total, while the history is loading
 
@@ -43,26 +45,24 @@ def choices_of(tx: Transaction, context: Context, holders: Iterable[EsiaPolicyHo
     """Return the holders' policies in ЕСИА order. A policy with several numbers is listed only once.
 
     A citizen without a policy gets a choice without a number, which they can type. Their link takes its
-    place later, so the indexes in the forms of an open page still refer to the same people.
+    place later, and any further choice of theirs comes last, so the indexes in the forms of an open page
+    still refer to the same people.
     """
     work = WorkingSet(tx, context)
     choices: list[PolicyChoice] = []
-    unlisted: list[PolicyChoice] = []
+    further: list[PolicyChoice] = []
     for holder in holders:
-        account_link = _account_link(work, holder)
-        linked_policy = _linked_policy(holder, account_link)
+        link = _account_link(work, holder)
         policies = [
-            replace(policy, number=_current_number(work, policy.number, account_link))
-            for policy in holder.policies or linked_policy
+            replace(policy, number=_current_number(work, policy.number, link)) for policy in holder.policies
         ]
-        listed = list(_choices(work, holder, policies, account_link))
-        if not holder.child and not listed:
-            listed = [_blank_choice(work, holder)]
-        elif not holder.child and not any(choice.link for choice in listed):
-            unverified = [replace(policy, verified=False) for policy in linked_policy]
-            unlisted += _choices(work, holder, unverified, account_link)
-        choices += listed
-    return [replace(choice, at=at) for at, choice in enumerate((*choices, *unlisted))]
+        own = list(_choices(work, holder, policies, link))
+        if link is not None and not any(choice.link for choice in own) and not (holder.child and own):
+            (further if own else own).append(_unlisted_choice(work, holder, link))
+        if may_type_number(holder) and not any(_is_settled(work, choice) for choice in own):
+            (further if own else own).append(_blank_choice(work, holder))
+        choices += own
+    return [replace(choice, at=at) for at, choice in enumerate((*choices, *further))]
 
 
 def typed_choice(tx: Transaction, context: Context, holder: EsiaPolicyHolder, number: str) -> PolicyChoice:
@@ -95,6 +95,7 @@ def _choices(
         index = links.patient_index(context.cipher, number)
         if index in listed:
             continue
+        viewer = person_of_holder(holder, number)
         group = work.group(index)
         listed |= group
         link = (
@@ -113,10 +114,30 @@ def _choices(
             and account_link.suspension is None
             and not can_extend_account_link(work.tx, context, holder.oid, number),
             of_age=not barrier,
-            obstacle=barrier if link is None else _obstacle(work, holder, number, link),
+            obstacle=barrier if link is None else _obstacle(work, number, link, viewer),
             represented=link is not None and not _is_own_consent(work, link, holder),
             progress=None if link is None else _progress(work, group),
         )
+
+
+def _unlisted_choice(work: WorkingSet, holder: EsiaPolicyHolder, link: StoredLink) -> PolicyChoice:
+    """Return the choice for a link whose number the sign-in does not list, so that it can be withdrawn.
+
+    The number is unverified, so the records are shown only if the account alone identifies the patient.
+    """
+    number = link.policy_number
+    choice = next(_choices(work, holder, [Policy(number=number, verified=False)], link))
+    if not covers_only_holder(work, link, holder):
+        obstacle = _obstacle(work, number, link, None) or "unmatched"
+        return replace(choice, concealed=True, obstacle=obstacle, progress=None)
+    # A representative cannot type a number, and needs a verified one to renew their consent.
+    return replace(choice, verified=holder.child and choice.represented)
+
+
+def _is_settled(work: WorkingSet, choice: PolicyChoice) -> bool:
+    """Return whether the citizen has a usable link to a policy in force, or is too young to make one."""
+    is_usable = choice.link is not None and not choice.obstacle and covers_policy_in_force(work, choice.link)
+    return is_usable or not choice.of_age
 
 
 def _blank_choice(work: WorkingSet, holder: EsiaPolicyHolder) -> PolicyChoice:
@@ -185,24 +206,6 @@ def _is_own_consent(work: WorkingSet, link: StoredLink, holder: EsiaPolicyHolder
     return any(born is None or age(born, link.consented_at) >= min_age for born in birth_dates)
 
 
-def _linked_policy(holder: EsiaPolicyHolder, account_link: StoredLink | None) -> tuple[Policy, ...]:
-    """Return the linked policy, so that its holder can see and withdraw the link even if ЕСИА omits it.
-
-    The number of a citizen's own online consent counts as unverified, because it may have been typed.
-    """
-    if account_link is None or account_link.holder is None:
-        return ()
-    verdict = compare_with_consenter(
-        account_link.holder, person_of_holder(holder, account_link.policy_number)
-    )
-    may_be_typed = account_link.consent.get("by") == "esia" and not account_link.consent.get("representative")
-    return (
-        (Policy(number=account_link.policy_number, verified=not may_be_typed),)
-        if verdict.answer == "same"
-        else ()
-    )
-
-
 def _current_number(work: WorkingSet, number: str, account_link: StoredLink | None) -> str:
     """Replace a number that ЕСИА still lists, but that is another patient's now, with the corrected one."""
     if account_link is None or number not in account_link.previous_numbers:
@@ -213,9 +216,9 @@ def _current_number(work: WorkingSet, number: str, account_link: StoredLink | No
     return number if work.same_patient(current, listed) else account_link.policy_number
 
 
-def _obstacle(work: WorkingSet, holder: EsiaPolicyHolder, number: str, link: StoredLink) -> str:
+def _obstacle(work: WorkingSet, number: str, link: StoredLink, viewer: Person | None) -> str:
     index = links.patient_index(work.context.cipher, number)
-    if authorize(work, index, viewer=person_of_holder(holder, number)) is Access.ALLOWED:
+    if authorize(work, index, viewer=viewer) is Access.ALLOWED:
         return ""
     reasons = {
         Suspension.REPRESENTATION_ENDED: "ended",

@@ -67,7 +67,9 @@ def choices_of(choices: list[PolicyChoice], lang: Lang, terms: Terms) -> list[Ch
             child=choice.holder.child,
             state=_state(choice),
             withdrawable=choice.link is not None,
-            renewable=choice.of_age and choice.obstacle in ("ended", "too_young", "expired"),
+            renewable=choice.of_age
+            and not choice.concealed
+            and choice.obstacle in ("ended", "too_young", "expired"),
             since=moscow_time(choice.link.created_at, lang) if choice.link else "",
             paper=bool(choice.link and choice.link.consent.get("by") == "esia"),
             unnamed=", ".join(SERVICES[name] for name in unnamed_recipients(terms, choice.link))

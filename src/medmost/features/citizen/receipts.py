@@ -6,10 +6,9 @@ from collections.abc import Iterable
 
 import msgspec
 
-from medmost.domain.identity import compare_with_consenter
+from medmost.features.citizen.linked_cards import is_identified
 from medmost.features.citizen.policies import accessible_holders
 from medmost.features.links.consent_terms import WithdrawalEffects, stored_receipt
-from medmost.features.links.matching import person_of_holder
 from medmost.features.links.service import masked
 from medmost.i18n.names import Lang
 from medmost.store.records import links
@@ -43,7 +42,6 @@ def _number(link: StoredLink, holder: EsiaPolicyHolder) -> str:
     """Mask the policy number unless it is the holder's, because a paper consent may have named another."""
     number = link.policy_number
     is_own = any(policy.number == number for policy in holder.policies) or (
-        link.holder is not None
-        and compare_with_consenter(link.holder, person_of_holder(holder, number)).answer == "same"
+        link.holder is not None and is_identified(link.holder, holder, number)
     )
     return number if is_own else masked(number)

@@ -11,7 +11,8 @@ from medmost.domain.errors import Fatal, Refused, Transient
 from medmost.domain.record import Side
 from medmost.features.citizen import presenters
 from medmost.features.citizen.sessions import MAX_REJECTIONS, CitizenSession
-from medmost.store.records import links
+from medmost.store.channels.citizen_reports import Topic
+from medmost.store.records import links, pairs
 from medmost.systems.gosuslugi.login import EsiaAccount
 from medmost.systems.gosuslugi.policy_holders import EsiaPolicyHolder, Policy
 from support.memory.app import ManualClock, memory_env
@@ -189,7 +190,8 @@ async def test_card_with_a_mistyped_number_shows_nothing_of_its_holder_at_the_po
     visit = session(holder(ANNA))
     await site.agree(visit, FIRST)
     assert not await site.sends(FIRST, "own")
-    assert (await site.states(visit), (await site.pages.export(visit))["policies"]) == (["suspended"], [])
+    assert await site.states(visit) == ["suspended", "free"]
+    assert (await site.pages.export(visit))["policies"] == []
 
 
 async def test_new_account_of_the_same_person_takes_the_link_over(site):
@@ -208,7 +210,7 @@ async def test_number_from_a_link_stays_unverified(site):
         for state in ("quarantined", "ambiguous"):
             await site.release("policy", state)
     assert (await site.stored()).suspension == "other_person"
-    assert await site.states(visit) == ["suspended"]
+    assert await site.states(visit) == ["suspended", "free"]
     with pytest.raises(Refused, match=NOT_CONFIRMED):
         await site.agree(visit)
 
@@ -314,3 +316,105 @@ async def test_outage_is_reported_and_counts_only_for_an_unverified_number(site,
         site.clock.at += 3600
     await site.agree(visit)
     assert await site.accounts() == ["1"]
+
+
+async def test_success_costs_no_attempt(site):
+    await site.register(FIRST, ANNA)
+    visit = session(holder(ANNA))
+    for _ in range(MAX_REJECTIONS - 1):
+        with pytest.raises(Refused, match=NOT_CONFIRMED):
+            await site.agree(visit, SECOND)
+    await site.agree(visit, FIRST)
+    await site.pages.withdraw(visit, 0)
+    await site.agree(visit, FIRST)
+    assert await site.accounts() == ["1"]
+
+
+async def test_typed_number_does_not_end_the_link_of_a_possible_namesake(site):
+    card = await site.register(FIRST, ANNA | {"snils": VERA["snils"]})
+    await site.link(FIRST, "9")
+    await site.edit(card, snils=ANNA["snils"])
+    with pytest.raises(Refused, match=NOT_CONFIRMED):
+        await site.agree(session(holder(ANNA)), FIRST)
+    assert await site.accounts() == ["9"]
+
+
+@pytest.mark.parametrize(
+    "card",
+    [
+        pytest.param({"snils": None}, id="namesake without a SNILS"),
+        pytest.param({"birth_date": "1960-03-03"}, id="mother with the citizen's SNILS"),
+        pytest.param({"birth_date": "2012-03-03"}, id="daughter with the citizen's SNILS"),
+        pytest.param({"birth_date": None, "snils": None}, id="no birth date or SNILS"),
+        pytest.param({"first_name": "Ана", "snils": None}, id="misspelled name"),
+        pytest.param({"snils": VERA["snils"]}, id="relative's SNILS"),
+    ],
+)
+async def test_unlisted_link_with_a_weaker_match_can_only_be_withdrawn(site, card):
+    await site.register(FIRST, ANNA | card)
+    await site.link(FIRST)
+    await site.sends(FIRST, "foreign")
+    patient = links.patient_index(site.env.context.cipher, FIRST)
+    (record,) = await site.env.database.read(lambda tx: pairs.ids_of_patient(tx, patient, ["result"]))
+    unlisted = session(holder(ANNA))
+    for visit, at in ((session(holder(ANNA, SECOND, verified=True)), 1), (unlisted, 0)):
+        assert (await site.states(visit))[at] == "unmatched"
+        assert (await site.pages.export(visit))["policies"] == []
+        assert (await site.pages.policy_history(visit, at, "ru")).flowed == []
+        assert (await site.pages.consent_record(visit, at))[0].number != FIRST
+        with pytest.raises(Refused, match="MM-REPORT-RECORD"):
+            await site.pages.reportable(visit, at, record, Topic.ERROR)
+    await site.pages.withdraw(unlisted, 0)
+    assert await site.accounts() == []
+    assert FIRST not in str(await site.pages.export(unlisted))
+
+
+async def test_online_link_is_compared_with_the_card_once_its_number_is_not_listed(site):
+    card = await site.register(FIRST, ANNA | {"snils": None})
+    listed = session(holder(ANNA, FIRST, verified=True))
+    corrected = session(holder(ANNA, SECOND, verified=True))
+    await site.agree(listed)
+    await site.sends(FIRST, "disputed")
+    assert "disputed" in str(await site.pages.export(listed))
+    assert "disputed" not in str(await site.pages.export(corrected))
+    await site.edit(card, snils=ANNA["snils"])
+    assert "disputed" in str(await site.pages.export(corrected))
+
+
+async def test_paper_whose_card_is_not_read_yet_can_be_withdrawn(site):
+    await site.link(FIRST)
+    visit = session(holder(ANNA))
+    assert await site.states(visit) == ["unmatched", "free"]
+    await site.pages.withdraw(visit, 0)
+    assert await site.accounts() == []
+
+
+async def test_number_from_an_unlisted_paper_is_not_verified(site):
+    card = await site.register(FIRST, ANNA)
+    await site.link(FIRST)
+    visit = session(holder(ANNA, SECOND, verified=True))
+    assert [choice.verified for choice in await site.pages.choices(visit)] == [True, False]
+    for person in (ZOYA, ANNA | {"snils": None}):
+        await site.edit(card, **person)
+        for state in ("quarantined", "ambiguous"):
+            await site.release("policy", state)
+    with pytest.raises(Refused, match=NOT_CONFIRMED):
+        await site.agree(visit, at=1)
+
+
+@pytest.mark.parametrize(
+    ("old_snils", "states"), [(ANNA["snils"], ["linked"]), (None, ["unmatched", "free"])]
+)
+async def test_replacement_of_a_closed_policy_can_be_typed(site, old_snils, states):
+    card = await site.register(FIRST, ANNA | {"snils": old_snils})
+    await site.agree(session(holder(ANNA, FIRST, verified=True)))
+    await site.sends(FIRST, "earlier")
+    married = ANNA | {"last_name": "Новая"}
+    await site.edit(card, status="closed")
+    await site.register(SECOND, married)
+    visit = session(holder(married))
+    assert [choice.number for choice in await site.pages.choices(visit)] == [FIRST, ""]
+    await site.agree(visit, SECOND, at=1)
+    assert await site.sends(SECOND, "later")
+    assert await site.states(visit) == states
+    assert ("earlier" in str(await site.pages.export(visit))) == bool(old_snils)

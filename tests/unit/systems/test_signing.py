@@ -1,5 +1,6 @@
 """Tests that the organization's signature is a detached CMS over exactly the input bytes."""
 
+import asyncio
 import base64
 import os
 import subprocess
@@ -110,6 +111,18 @@ async def test_hanging_command_times_out(ecdsa, monkeypatch) -> None:
     command = [sys.executable, "-c", "import time; time.sleep(60)"]
     with pytest.raises(Exception, match="timed out"):
         await make_signer("command", "", str(ecdsa[1]), command).sign_cms(MESSAGE)
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="descendants are found in /proc")
+async def test_canceled_signing_stops_the_programs_of_a_wrapper_script(ecdsa, tmp_path) -> None:
+    os.mkfifo(pipe := tmp_path / "pipe")
+    command = ["sh", "-c", 'cat > /dev/null; (exec sleep 60 > "$0"); true', str(pipe)]
+    task = asyncio.create_task(make_signer("command", "", str(ecdsa[1]), command).sign_cms(MESSAGE))
+    with await asyncio.to_thread(pipe.open, "rb") as output:
+        task.cancel()
+        assert await asyncio.wait_for(asyncio.to_thread(output.read), 30) == b""  # the writer has exited
+    with pytest.raises(asyncio.CancelledError):
+        await task
 
 
 @pytest.mark.gost

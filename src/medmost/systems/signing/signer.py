@@ -12,10 +12,12 @@ import base64
 import hashlib
 import os
 import secrets
+import signal
 import tempfile
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
 from datetime import UTC, datetime
+from pathlib import Path
 from typing import IO, Protocol
 
 from cryptography.hazmat.primitives import hashes, serialization
@@ -269,7 +271,7 @@ async def _run(
         ) from None
     finally:
         if process.returncode is None:
-            process.kill()
+            _kill_with_descendants(process.pid)
             await process.wait()
     if may_wait and process.returncode == os.EX_TEMPFAIL:
         return b""
@@ -281,6 +283,21 @@ async def _run(
             )
         )
     return stdout
+
+
+def _kill_with_descendants(pid: int) -> None:
+    """Kill a program and, on Linux, its descendants, because a signing command is often a wrapper script.
+
+    A separate process group would be simpler, but the program could not ask for a PIN on the terminal.
+    """
+    children: list[str] = []
+    with suppress(OSError):
+        for file in Path(f"/proc/{pid}/task").glob("*/children"):
+            children += file.read_text("ascii").split()
+    with suppress(OSError):  # it has exited, or runs as another user
+        os.kill(pid, signal.SIGKILL)
+    for child in children:
+        _kill_with_descendants(int(child))
 
 
 @contextmanager

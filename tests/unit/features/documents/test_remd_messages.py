@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import base64
+import re
 from contextlib import asynccontextmanager
 from datetime import UTC, datetime
 
@@ -12,6 +13,7 @@ from cryptography.hazmat.primitives.serialization import Encoding
 
 from medmost.domain.errors import Fatal, Transient
 from medmost.domain.record import Side
+from medmost.features.documents.remd import callbacks
 from medmost.features.documents.remd.client import load_error_actions, parse_response
 from medmost.store.channels import documents
 from medmost.systems.signing.certificates import read_certificate
@@ -29,6 +31,7 @@ from medmost.translation import verbatim
 from support.documents.clinic import clinic, deliver, record, sign_all
 from support.documents.samples import MAPPINGS, example
 from support.fakes.remd import CALLBACK, Register
+from support.memory.app import ManualClock
 from support.paths import SHARED
 
 CALL_ID = "urn:uuid:7d1f0c52-0000-4000-8000-000000000001"
@@ -36,10 +39,10 @@ BRANCH = "1.2.643.5.1.13.13.12.2.77.10425.0.77"
 
 
 @asynccontextmanager
-async def submitted(folder, templates=None):
+async def submitted(folder, templates=None, **options):
     """Yield an environment with one document that РЭМД has acknowledged, and the bodies of both callbacks."""
     register = Register()
-    async with clinic(folder, remd=register.at(folder)) as env:
+    async with clinic(folder, remd=register.at(folder), **options) as env:
         register.connect(env, templates=templates)
         branch = example("organization", oid=BRANCH, parent_oid=None, full_name="Филиал № 2")
         env.emias.put("organization", MAPPINGS["organization"].write(Side.EMIAS, branch, None))
@@ -98,6 +101,47 @@ async def test_failing_signer_loses_neither_the_file_nor_the_result(tmp_path, mo
         verify(env, register, await call(register, result))
         assert await env.database.read(documents.count) == {"registered": 1}
         assert await env.states("result") == {"level": 1}
+
+
+async def test_hanging_signer_delays_one_response_and_is_tried_again_later(tmp_path, monkeypatch) -> None:
+    attempts = []
+    stopping, stopped = asyncio.Event(), asyncio.Event()
+
+    async def hang(data):
+        attempts.append(data)
+        try:
+            await asyncio.Event().wait()
+        finally:
+            stopping.set()
+            await stopped.wait()
+
+    clock = ManualClock()
+    async with submitted(tmp_path, clock=clock) as (env, register, (file, result)), asyncio.timeout(30):
+        with monkeypatch.context() as patch:
+            patch.setattr(callbacks, "SIGNING_SECONDS", 0.5)
+            patch.setattr(register.signer, "sign_raw", hang)
+            assert b"ClinicalDocument" in base64.b64decode((await call(register, file)).text("data"))
+            await stopping.wait()
+            stopped.set()
+            clock.at += callbacks.UNSIGNED_SECONDS - 1
+            await call(register, result)
+        assert len(attempts) == 1
+        assert await env.database.read(documents.count) == {"registered": 1}
+        clock.at += 2
+        verify(env, register, await call(register, file))
+
+
+async def test_own_envelope_that_does_not_refer_to_the_call_is_not_used(tmp_path) -> None:
+    own = tmp_path / "templates"
+    own.mkdir()
+    envelope = (BUILTIN_TEMPLATES_DIR / "ips-envelope.xml").read_text("utf-8")
+    envelope, count = re.subn(r"\bif relates_to\b", "if false", envelope)
+    assert count
+    (own / "ips-envelope.xml").write_text(envelope, "utf-8")
+    async with submitted(tmp_path, Templates(own)) as (env, register, (_, result)):
+        response = await call(register, result)
+        assert response.header("RelatesTo") == CALL_ID
+        verify(env, register, response)
 
 
 async def test_own_templates_of_the_previous_release_keep_working(tmp_path) -> None:

@@ -55,6 +55,10 @@ from medmost.systems.soap.signatures import SignatureError, check_signature
 
 log = structlog.get_logger()
 PATH: Final = "/remd"
+SIGNING_SECONDS: Final = 3.0
+"""The deadline for signing a response, including any wait for the signer."""
+UNSIGNED_SECONDS: Final = 60.0
+"""How long the signer is not used for responses after it has missed the deadline."""
 _CALLBACK_NAMESPACE: Final = "http://egisz.rosminzdrav.ru/iehr/emdr/callback/"
 _ANONYMOUS: Final = f"{ADDRESSING}/anonymous"
 _OPERATIONS: Final = (
@@ -100,6 +104,7 @@ class RemdEndpoint:
         self._client_entity_id = client_entity_id
         self._allowed_networks = NetworkAllowlist(allow)
         self._trusted = tuple(trusted)
+        self._unsigned_until = 0.0
 
     async def __call__(self, call: IncomingCall) -> SoapResponse:
         """Handle a request. Respond with 403 to an unauthorized caller and 400 to an invalid request."""
@@ -141,8 +146,8 @@ class RemdEndpoint:
     async def _respond_to(self, message: SoapMessage, action: str, body: Markup) -> bytes:
         """Return a signed envelope in the caller's SOAP version.
 
-        If signing fails, the envelope is unsigned. ИПС may accept it, whereas an error would certainly
-        keep citizens from opening their registered documents.
+        If signing fails or is slow, the envelope is unsigned. ИПС may accept it, whereas an error or a
+        timeout would certainly keep citizens from opening their registered documents.
         """
         addressing = Addressing(
             client_entity_id=self._client_entity_id,
@@ -152,25 +157,33 @@ class RemdEndpoint:
             reply_to=_ANONYMOUS,
             relates_to=message.header("MessageID"),
         )
-        now = datetime.fromtimestamp(self._context.clock.now(), UTC)
+        if self._context.clock.now() >= self._unsigned_until:
+            signing = asyncio.create_task(self._sign(message, body, addressing))
+            try:
+                # The shield keeps the response from waiting until the signing program has stopped.
+                return await asyncio.wait_for(asyncio.shield(signing), SIGNING_SECONDS)
+            except TimeoutError:
+                self._unsigned_until = self._context.clock.now() + UNSIGNED_SECONDS
+                log.warning("signing timed out, so responses to РЭМД are unsigned", seconds=UNSIGNED_SECONDS)
+            except (MedmostError, etree.LxmlError) as error:  # a relative namespace has no canonical form
+                code = error.code if isinstance(error, MedmostError) else type(error).__name__
+                log.warning("signing failed, so the response to РЭМД is unsigned", code=code)
+            finally:
+                signing.cancel()
+        return build_envelope(body, message.version, relates_to=addressing.relates_to)
+
+    async def _sign(self, message: SoapMessage, body: Markup, addressing: Addressing) -> bytes:
         sign = partial(
             build_signed_envelope,
             body=body,
             addressing=addressing,
             signer=self._signer,
-            at=now,
+            at=datetime.fromtimestamp(self._context.clock.now(), UTC),
             version=message.version,
         )
-        try:
-            envelope = await sign(self._templates)
-            # An installation's own envelope may have been written only for requests.
-            if not _is_response_to(envelope, message):
-                envelope = await sign(Templates())
-        except (MedmostError, etree.LxmlError) as error:  # a relative namespace has no canonical form
-            code = error.code if isinstance(error, MedmostError) else type(error).__name__
-            log.warning("signing failed, so the response to РЭМД is unsigned", code=code)
-            return build_envelope(body, message.version, relates_to=addressing.relates_to)
-        return envelope
+        envelope = await sign(self._templates)
+        # An installation's own envelope may have been written only for requests.
+        return envelope if _is_response_to(envelope, message) else await sign(Templates())
 
     async def _handle_file_request(self, message: SoapMessage) -> Markup:
         """Respond with the file or the reason for withholding it.

@@ -10,12 +10,13 @@ import re
 import unicodedata
 from collections import Counter
 from collections.abc import Iterable, Sequence
+from functools import reduce
 from hashlib import blake2b
 from typing import Any, Final, NamedTuple
 
 import msgspec
 
-from medmost.domain.marks import ROWS, lines_of, mentions
+from medmost.domain.marks import NOTE_NOT_SHOWN, ROWS, lines_of, mentions
 from medmost.domain.record import Change, Fields, Findings
 from medmost.domain.values.normalize import amount
 
@@ -46,6 +47,8 @@ class Statement(NamedTuple):
         hidden_notes: The digests that release 0.10.0 gave the notes on shared specimens. These notes are not
             shown, so they are not findings. It is None if there are no notes, or if an earlier release has
             worded the document.
+        details: The lines and the parts of names that state a method or a fasting status. Adding one changes
+            no finding, but replacing one does.
     """
 
     findings: Findings
@@ -58,6 +61,7 @@ class Statement(NamedTuple):
     conditions: tuple[bytes, ...] | None = None
     notes: tuple[bytes, ...] | None = None
     hidden_notes: tuple[bytes, ...] | None = None
+    details: Sequence[str] = ()
 
     def still_shown(self, earlier_notes: tuple[bytes, ...] | None) -> tuple[bytes, ...] | None:
         """Return the `notes` of an earlier statement without those that this one hides."""
@@ -71,7 +75,9 @@ class Statement(NamedTuple):
         notes = (other.still_shown(self.notes), other.notes)
         details = ((self.facts, other.facts), (self.conditions, other.conditions), notes)
         has_same_details = all(None in both or both[0] == both[1] for both in details)
-        return has_same_details and self.findings == other.findings
+        return (
+            has_same_details and self.findings == other.findings and set(self.details) <= set(other.details)
+        )
 
 
 def digest(finding: Any) -> bytes:
@@ -133,6 +139,22 @@ def compare_wordings(
             return Change.CORRECTED
     has_new_lines = not set(statement.findings.lines) <= set(line_digests(lines_of(copy)))
     return Change.EXTENDED if unmatched or has_new_lines else None
+
+
+def only_adds_details(stored: Fields, fields: Fields, statement: Statement) -> bool:
+    """Return whether a reading with the same findings words its rows and conclusion as the stored one does.
+
+    It may add `Statement.details`, and hide notes.
+    """
+
+    def plain(text: str) -> str:
+        return reduce(lambda rest, detail: rest.replace(detail, ""), statement.details, text)
+
+    def rows(of: Fields) -> list[Fields]:
+        return [row | {"name": plain(_name(row))} for row in of.get(ROWS) or ()]
+
+    lines = {plain(line) for line in lines_of(fields) if not line.endswith(NOTE_NOT_SHOWN)}
+    return rows(stored) == rows(fields) and lines <= {"", *map(plain, lines_of(stored))}
 
 
 def _measured_rows(fields: Fields) -> list[Fields]:

@@ -64,10 +64,10 @@ def mentions(text: str, phrase: str) -> bool:
     return all(re.search(rf"\b{pattern}\b", text.casefold()) for pattern in patterns)
 
 
-def shows_specimen_note(fields: Fields | None) -> bool:
-    """Return whether a conclusion that a connector has worded may have the text of a note on a specimen."""
+def specimen_notes_in(fields: Fields | None) -> set[str]:
+    """Return the first line of each note on a specimen whose text is in a connector's conclusion."""
     lines = lines_of(fields or {})
-    return any(line.startswith(SPECIMEN_NOTE) and not line.endswith(NOTE_NOT_SHOWN) for line in lines)
+    return {line for line in lines if line.startswith(SPECIMEN_NOTE) and not line.endswith(NOTE_NOT_SHOWN)}
 
 
 def with_correction(fields: Fields, correction: Correction | None) -> Fields:

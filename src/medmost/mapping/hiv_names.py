@@ -19,14 +19,14 @@ _LOOKALIKES: Final = str.maketrans(
     "ABEKMHOPCTYXIABHIИI  ",
     "\N{SOFT HYPHEN}\N{ZWNJ}\N{ZWJ}\N{WORD JOINER}\N{ZWNBSP}",
 )
-_JOINED: Final = "анти anti ат аг ab ag рнк днк rna dna ифа пцр pcr igg igm"
-"""The words that laboratories join to the abbreviation without a space, on either side."""
-_ENDINGS: Final = "i ii combi combo duo инфекция инфекции инфекцию"
+_PREFIXES: Final = "анти anti ат атк аг ab ag рнк днк rna dna ифа пцр pcr igg igm"
+"""The words that laboratories put before the abbreviation without a space, unlike in «Иванович»."""
+_CASE_CHANGE: Final = re.compile(r"(?<=[a-zа-яё])(?=[ВB]ИЧ|[HН][IІ]V)")
 
 
 def _folded(text: str) -> str:
     """Return a text in upper case, with one form of each space and of each set of look-alike letters."""
-    return unicodedata.normalize("NFKC", text).upper().translate(_LOOKALIKES)
+    return _CASE_CHANGE.sub(" ", unicodedata.normalize("NFKC", text)).upper().translate(_LOOKALIKES)
 
 
 def _any_of(words: str) -> str:
@@ -35,9 +35,9 @@ def _any_of(words: str) -> str:
 
 _LETTER: Final = r"[^\W\d]"
 _NAME: Final = re.compile(
-    rf"(?<!{_LETTER}){_any_of(_JOINED)}{{0,2}}{_any_of('вич hiv')}"
-    rf"{_any_of(f'{_JOINED} {_ENDINGS}')}{{0,2}}(?!{_LETTER})"
-    rf"|{_any_of('иммунодефицит')}\w*\s+{_any_of('чел')}"
+    rf"(?<!{_LETTER}){_any_of(_PREFIXES)}{{0,2}}{_any_of('вич hiv')}"
+    rf"(?!{_any_of('e es уга уге уги угу угой')}(?!{_LETTER}))"  # "hives", and the town of Vichuga
+    rf"|{_any_of('иммунодефицита')}\s+{_any_of('чел')}"
     rf"|{_any_of('вирус')}\w*\s+{_any_of('иммунодефицит')}"
     rf"|{_any_of('human')}\s+{_any_of('immunodeficiency')}"
     rf"|{_any_of('immunodeficiency')}\s+{_any_of('virus')}"

@@ -26,15 +26,22 @@ def row_codes(doc: Doc) -> list[list[str]]:
     return [_codes(row) for row in rows] if isinstance(rows, list) else []
 
 
+def code_names(doc: Doc) -> list[str]:
+    """Return the names that the codes of a FHIR result and of its rows have in their own systems."""
+    rows = doc.get("contained")
+    resources = [doc, *(rows if isinstance(rows, list) else ())] if _is_report(doc) else []
+    return [name for resource in resources for name in _codes(resource, "display")]
+
+
 def _is_report(doc: Doc) -> bool:
     return doc.get("resourceType") == "DiagnosticReport"
 
 
-def _codes(resource: Any) -> list[str]:
+def _codes(resource: Any, member: str = "code") -> list[str]:
     """Return the codes in a resource's `code`. A record that is held for review can have any structure."""
     concept = resource.get("code") if isinstance(resource, dict) else None
     codings = concept.get("coding") if isinstance(concept, dict) else None
     if not isinstance(codings, list):
         return []
-    codes = (str(coding.get("code") or "").strip() for coding in codings if isinstance(coding, dict))
+    codes = (str(coding.get(member) or "").strip() for coding in codings if isinstance(coding, dict))
     return [code for code in codes if code]

@@ -35,7 +35,7 @@ def read_with_shared_notes(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(context, "_distinguishing_methods", lambda _: {})
     patch.setattr(context, "_fasting_status", lambda _: "")
     patch.setattr(restrictions, "names_of_tests", lambda *_: [])
-    patch.setattr(disclosures, "shows_specimen_note", lambda _: False)
+    patch.setattr(disclosures, "specimen_notes_in", lambda _: set())
 
 
 def read_without_notes(patch: pytest.MonkeyPatch) -> None:

@@ -35,6 +35,7 @@ POLICY = "7756410834123459"
             "p24HIV",
             "ВИЧинфекция",
         ),
+        *("АТкВИЧ", "HIVp24", "aHIV 1/2", "ВИЧскрининг", "HIVcombiPT", "скринингВИЧ"),
         "\N{LATIN CAPITAL LETTER B}ИЧ",
         "\N{CYRILLIC CAPITAL LETTER EN}IV",
         "H\N{CYRILLIC CAPITAL LETTER BYELORUSSIAN-UKRAINIAN I}V",
@@ -60,6 +61,7 @@ def test_name_of_an_hiv_test(name: str) -> None:
             ["Археология"],
         ),
         *(["hives"], ["archive"], ["Chives IgE"], ["ВПЧ 16"], ["Первичный иммунодефицит"]),
+        ["Первичные иммунодефициты человека"],
         ["Скрининг иммунодефицита", "Человеческий лейкоцитарный антиген"],
     ],
 )
@@ -109,6 +111,24 @@ async def test_name_of_a_fhir_panel_that_has_no_row(panel: str, is_withheld: boo
     )
     mapping = with_in_person_services(MAPPINGS, ["A26.06.049"])["result"]
     assert mapping.read(Side.EMIAS, (await clinic.record("result", "r")).doc).restricted is is_withheld
+
+
+@pytest.mark.parametrize("name", ["HIV 1+2 Ab", "HCV Ab"])
+@pytest.mark.parametrize("place", ["coding", "other report"])
+async def test_fhir_value_is_also_named_by_its_code_and_its_other_reports(
+    tmp_path, place: str, name: str
+) -> None:
+    code = {"text": "Антитела"} | (
+        {"coding": [{"code": "7918-6", "display": name}]} if place == "coding" else {}
+    )
+    other = report("Observation/o", id="other", code={"text": name if place == "other report" else "Сводка"})
+    clinic = Clinic(
+        patient(), observation(code=code, valueString="обнаружены"), other, report("Observation/o")
+    )
+    async with clinic.synchronized(
+        tmp_path, compiled=with_in_person_services(MAPPINGS, ["A26.06.049"])
+    ) as app:
+        assert await app.states("result") == {"withheld" if "HIV" in name else "level": 2}
 
 
 @pytest.mark.parametrize("page", ["docs/en/going-live.md", "docs/ru/going-live.md"])

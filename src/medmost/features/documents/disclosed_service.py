@@ -6,7 +6,7 @@ from functools import partial
 from typing import Final, NamedTuple
 
 from medmost.app import App
-from medmost.domain.marks import RESULT, shows_specimen_note
+from medmost.domain.marks import RESULT, specimen_notes_in
 from medmost.domain.placeholders import HELD
 from medmost.domain.reasons import Reason, reasons_of
 from medmost.domain.record import Doc, Side
@@ -19,12 +19,12 @@ from medmost.features.documents.schemas import (
     ListDisclosed,
 )
 from medmost.features.documents.signing_queue import fields_to_send
-from medmost.mapping.clinical_parts import ADDED
 from medmost.mapping.restrictions import withholds_copy
 from medmost.store.channels import documents
 from medmost.store.channels.documents import StoredDocument
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context
+from medmost.sync.pairs.disclosures import shared_specimens
 from medmost.sync.pairs.working_set import WorkingSet
 from medmost.systems.contract import ComposesRecords
 from medmost.systems.http.limits import request_purpose
@@ -58,7 +58,7 @@ async def list_disclosed(app: App, _request: ListDisclosed) -> DisclosedDocument
             fields = fields_to_send(app.context, RESULT, document.contents.record or {})
             if withholds_copy(app.context.mappings[RESULT].rule, fields):
                 rows.append(_line(document, "test"))
-            elif RESULT in app.context.normalized_kinds and shows_specimen_note(fields):
+            elif RESULT in app.context.normalized_kinds and specimen_notes_in(fields):
                 noted.append(document)
         rows += [_line(document, "note") for document in await _with_shared_specimen(app, noted)]
     return DisclosedDocuments(sorted(rows, key=lambda row: row.document))
@@ -113,7 +113,7 @@ def _candidates(tx: Transaction, context: Context, noted: list[StoredDocument]) 
 
 def _specimens(doc: Doc | None) -> set[str] | None:
     """Return the IDs of the Specimens that a result can share, or None if it was not read completely."""
-    return None if doc is None or HELD in doc else set(doc.get(ADDED, {}).get("specimens", ()))
+    return None if doc is None or HELD in doc else shared_specimens(doc)
 
 
 def _may_share(own: set[str], other: set[str] | None) -> bool:

@@ -77,5 +77,10 @@ def finish_rereads(tx: Transaction, ids: Iterable[int]) -> None:
     query_in(tx, "DELETE FROM result_reread WHERE pair IN (?…)", (), sorted(ids))
 
 
+def postpone_rereads(tx: Transaction, ids: Iterable[int]) -> None:
+    """Move these pairs behind those that have been tried less often."""
+    query_in(tx, "UPDATE result_reread SET rank = rank + 2 WHERE pair IN (?…)", (), sorted(ids))
+
+
 def _save(tx: Transaction, following: Position) -> None:
     settings.set_setting(tx, SETTING, msgspec.json.encode(following).decode())

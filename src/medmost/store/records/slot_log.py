@@ -16,7 +16,7 @@ from typing import Final
 from medmost.crypto.cipher import Cipher
 from medmost.domain.horizon import DAY_SECONDS
 from medmost.domain.slot_log import expiry, expiry_of_week
-from medmost.store.records import memberships
+from medmost.store.records import memberships, refs
 from medmost.store.transaction import Transaction, query_in
 
 BATCH_SIZE: Final = 1000
@@ -96,7 +96,10 @@ def _convert(tx: Transaction, cipher: Cipher, rows: list[Row], now: float) -> No
         slot: time for time, slot in sorted((_expiry_of(member), slot) for member, slot in slot_rows)
     }
     converted = {row: _expiry_of(row[0]) for row in set(rows).difference(visits)}
+    stored = refs.pair_ids(tx, "visit", "emias", [visit.removeprefix("Appointment/") for _, visit in visits])
     for member, visit in visits:
+        if visit.removeprefix("Appointment/") not in stored:  # release 0.10.0 has erased its patient
+            continue
         slot = member.removeprefix("visit:")
         converted[visit_key(cipher, slot), visit] = slot_expiries.get(slot, expiry(now + MAX_BOOKING_SECONDS))
     tx.executemany("DELETE FROM membership WHERE member = ? AND owner = ?", visits)

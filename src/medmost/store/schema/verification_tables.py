@@ -31,6 +31,6 @@ result_reread = Table(
     "result_reread",  # see store.controls.result_review
     metadata,
     Column("pair", INT64, primary_key=True, autoincrement=False),
-    Column("rank", INT64, nullable=False),  # 0: the result was waiting to be sent
+    Column("rank", INT64, nullable=False),  # 0 if the result was waiting to be sent; a failure raises it
     Index("result_reread_rank", "rank", "pair"),
 )

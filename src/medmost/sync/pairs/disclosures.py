@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
-from medmost.domain.marks import CONCLUSION, RESULT, shows_specimen_note
-from medmost.domain.record import Pair, Side
+from medmost.domain.marks import RESULT, specimen_notes_in
+from medmost.domain.record import Doc, Pair, Side
+from medmost.mapping.clinical_parts import ADDED
 from medmost.mapping.hiv_names import names_hiv
 from medmost.mapping.restrictions import covers_hiv, names_of_tests
 from medmost.store.channels import documents
+from medmost.store.records.pairs import PairRow
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.working_set import WorkingSet
 
@@ -19,16 +21,16 @@ def restrict_by_name(context: Context, pair: Pair) -> bool:
     mapping = context.mappings[RESULT]
     if not covers_hiv(mapping.rule):
         return False
-    # Most results have the word nowhere, so their documents need not be mapped again.
-    if (fields := source.current) and not names_hiv([*names_of_tests(fields, {}), fields.get(CONCLUSION)]):
-        return False
-    source.restricted = mapping.read(Side.EMIAS, source.doc or {}).is_restricted_by_name
+    doc = source.doc or {}
+    if source.current and not names_hiv(names_of_tests(source.current, doc)):
+        return False  # most results, which need not be mapped again
+    source.restricted = mapping.read(Side.EMIAS, doc).is_restricted_by_name
     return source.restricted
 
 
 def has_unreviewed_note(context: Context, pair: Pair) -> bool:
     """Return whether release 0.10.0 has stored a result with a note on a specimen that may be shared."""
-    if pair.kind not in context.normalized_kinds or not shows_specimen_note(pair.emias.current):
+    if pair.kind not in context.normalized_kinds or not specimen_notes_in(pair.emias.current):
         return False
     statement = context.marks(pair.kind).statement(pair.emias.doc)
     return statement is not None and bool(statement.notes) and statement.hidden_notes is None
@@ -37,3 +39,21 @@ def has_unreviewed_note(context: Context, pair: Pair) -> bool:
 def awaits_note_review(work: WorkingSet, pair: Pair) -> bool:
     """Return whether a result must be read again before it is sent. A sent document cannot be recalled."""
     return has_unreviewed_note(work.context, pair) and not documents.is_unconfirmed(work.tx, pair.id)
+
+
+def discloses_note(work: WorkingSet, row: PairRow, copy: Doc) -> bool:
+    """Return whether a copy has a note that is now hidden, on a specimen that serves a withheld result."""
+    pair = row.pair
+    if pair.kind != RESULT or pair.kind not in work.context.normalized_kinds or row.patient_index is None:
+        return False
+    fields = work.context.mappings[RESULT].read(Side.GOSUSLUGI, copy).fields
+    if specimen_notes_in(fields) <= specimen_notes_in(pair.emias.current):
+        return False
+    own = shared_specimens(pair.emias.doc)
+    sources = (other.pair.emias for other in work.personal_records(work.group(row.patient_index)))
+    return any(source.restricted and own & shared_specimens(source.doc) for source in sources)
+
+
+def shared_specimens(doc: Doc | None) -> set[str]:
+    """Return the IDs of a FHIR result's Specimens that other results can share."""
+    return set((doc or {}).get(ADDED, {}).get("specimens", ()))

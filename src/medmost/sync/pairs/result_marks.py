@@ -233,5 +233,6 @@ def _stated_by_connector(doc: Doc) -> Statement | None:
         sole_organisms=stated.get("sole_organisms", ()),
         conditions=msgspec.convert(stated.get("conditions"), tuple[bytes, ...] | None),
         notes=msgspec.convert(stated.get("notes"), tuple[bytes, ...] | None),
+        details=stated.get("details", ()),
         hidden_notes=msgspec.convert(stated.get("hidden_notes"), tuple[bytes, ...] | None),
     )

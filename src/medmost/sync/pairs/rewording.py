@@ -8,7 +8,7 @@ from typing import Any, Final
 from msgspec.structs import replace
 
 from medmost.domain.appointments.skipped_values import CORRECTED_FIELDS, earlier_readings, was_misread
-from medmost.domain.findings import digest
+from medmost.domain.findings import digest, only_adds_details
 from medmost.domain.kinds import Kind
 from medmost.domain.marks import CONCLUSION, RESULT, ROWS, without_correction, written_correction
 from medmost.domain.pairing import undelivered_edits
@@ -19,7 +19,7 @@ from medmost.sync.pairs.context import Context, MappedObservation
 
 NO_FINDINGS: Final = b""
 """The `Summary.findings` of a result that cannot be read."""
-_WORDED: Final = frozenset({CONCLUSION, ROWS})
+WORDED: Final = frozenset({CONCLUSION, ROWS})
 _NEVER_REWORDED: Final = frozenset({STATUS, "taken_at"})
 
 
@@ -70,6 +70,38 @@ def is_rewording(context: Context, pair: Pair, record: MappedObservation) -> boo
     )
 
 
+def rewords_edit(context: Context, pair: Pair, record: MappedObservation) -> bool:
+    """Return whether a new version's rows and conclusion differ from the stored ones only in wording.
+
+    Staff can save a result again before medmost has reread it after an upgrade.
+    """
+    observation = record.observation
+    reading = record.reading
+    stored = pair.emias.current
+    is_result = observation.side is Side.EMIAS and pair.kind in context.normalized_kinds
+    if not is_result or stored is None or reading is None or reading.problems or reading.restricted:
+        return False
+    marks = context.marks(pair.kind)
+    statement = marks.statement(observation.doc)
+    if statement is None or not (statement.details or statement.hidden_notes):
+        return False
+    is_stated = marks.statement(pair.emias.doc) is not None
+    return (
+        is_stated
+        and marks.has_same_findings(pair, observation.doc)
+        and only_adds_details(stored, reading.fields, statement)
+    )
+
+
+def changed_fields(pair: Pair, record: MappedObservation) -> set[str]:
+    stored = pair.emias.current or {}
+    return {
+        name
+        for name, value in (record.reading.fields if record.reading else {}).items()
+        if value != stored.get(name)
+    }
+
+
 def edits_by_clinic(
     context: Context, pair: Pair, observation: Observation, reading: Reading | None, *, is_reworded: bool
 ) -> dict[str, Edit] | None:
@@ -88,8 +120,8 @@ def edits_by_clinic(
     known = source.current or source.baseline or {}
     names = {name for name, value in known.items() if reading.fields.get(name) != value}
     marks = context.marks(pair.kind)
-    if names & _WORDED and source.current is not None and marks.has_same_findings(pair, observation.doc):
-        names -= _WORDED
+    if names & WORDED and source.current is not None and marks.has_same_findings(pair, observation.doc):
+        names -= WORDED
     edit = Edit(observation.stamp or datetime.fromtimestamp(context.clock.now(), UTC), observation.author)
     return edits | dict.fromkeys(sorted(names), edit)
 

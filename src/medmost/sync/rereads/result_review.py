@@ -24,7 +24,7 @@ from medmost.store.records import pairs
 from medmost.store.transaction import Transaction
 from medmost.sync.commit import finish
 from medmost.sync.inbound.poll import Poller
-from medmost.sync.pairs.disclosures import has_unreviewed_note, restrict_by_name
+from medmost.sync.pairs.disclosures import awaits_note_review, has_unreviewed_note, restrict_by_name
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.sync.rereads.verification import Verification
@@ -40,7 +40,7 @@ IDLE_SECONDS: Final = 15.0
 
 
 class ResultReview:
-    """The two steps of the review. Each handles one page, and returns False if there is none."""
+    """The two steps of the review. Each handles one page, and returns whether it has made progress."""
 
     def __init__(self, poller: Poller, verification: Verification) -> None:
         self._poller = poller
@@ -71,7 +71,7 @@ class ResultReview:
             return await self._read_page()
 
     async def run_for_command(self) -> MedmostError | None:
-        """Finish the review, or return the error that has interrupted it."""
+        """Review all results that can be read, or return the error that has interrupted the reads."""
         while await self.scan_page():
             continue
         try:
@@ -104,10 +104,10 @@ class ResultReview:
     async def _read_page(self) -> bool:
         self._is_reading = False  # an error is followed by the longer pause
         if refs := await self._database.read(self._next_refs):
-            records = await self._read([ref for ref in refs.values() if ref])
-            await self._database.write(partial(self._finish_page, refs=refs, records=records))
+            records, failed = await self._read([ref for ref in refs.values() if ref])
+            finish_page = partial(self._finish_page, refs=refs, records=records, failed=failed)
+            self._is_reading = await self._database.write(finish_page)
             self._poller.wakeup.notify("deliver.gosuslugi")
-            self._is_reading = True
         return self._is_reading
 
     def _next_refs(self, tx: Transaction) -> dict[int, str]:
@@ -119,8 +119,8 @@ class ResultReview:
         refs = {row.pair.id: row.pair.emias.ref or "" for row in rows if not row.pair.closed}
         return dict.fromkeys(ids, "") | refs
 
-    async def _read(self, refs: list[str]) -> list[Observation]:
-        """Read and ingest records. Return those that a search has found."""
+    async def _read(self, refs: list[str]) -> tuple[list[Observation], set[str]]:
+        """Read and ingest records. Return those that a search has found, and the IDs that have failed."""
         collector = self._verification.collector(RESULT)
         system = self._poller.system
         found: list[Observation] = []
@@ -132,10 +132,15 @@ class ResultReview:
             await collector.read(sorted(set(refs) - {record.ref for record in found}))
         finally:
             await collector.finish()
-        return found
+        return found, collector.failed_refs
 
-    def _finish_page(self, tx: Transaction, refs: dict[int, str], records: list[Observation]) -> None:
-        """Withdraw the copies that may have a shared note and cannot be updated."""
+    def _finish_page(
+        self, tx: Transaction, refs: dict[int, str], records: list[Observation], failed: set[str]
+    ) -> bool:
+        """Withdraw the copies that may have a shared note and cannot be updated, and end the reads.
+
+        A read that has had no effect is repeated later. Return whether any has ended.
+        """
         marks = self._context.marks(RESULT)
         statements = {record.ref: marks.statement(record.doc) for record in records}
         ids = [id_ for id_, ref in refs.items() if (stated := statements.get(ref)) and stated.hidden_notes]
@@ -146,8 +151,14 @@ class ResultReview:
                 # New wording counts as delivered. Without this digest, the copy's own content is compared.
                 source.summary = replace(source.summary, delivered_digest=None)
                 replan(work, row)
+        rows = work.open_pairs(refs)
+        pending = {
+            row.pair.id for row in rows if refs[row.pair.id] in failed or awaits_note_review(work, row.pair)
+        }
         finish(work)
-        result_review.finish_rereads(tx, refs)
+        result_review.finish_rereads(tx, refs.keys() - pending)
+        result_review.postpone_rereads(tx, pending)
+        return len(pending) < len(refs)
 
 
 def _has_copy_without_values(pair: Pair) -> bool:

@@ -24,10 +24,11 @@ class Lookup(NamedTuple):
     """A query for resources of one type: by ID, version, identifier, beneficiary or another reference.
 
     `origin` is a query by ID for a resource that can restrict a result (see `normalize.origins`).
+    `flag` is a query by ID for a resource that can only close a Schedule, so no failure of it is an error.
     `deleted` is a query by ID for the last known state of a Slot or a Schedule that no longer exists.
     """
 
-    by: Literal["id", "origin", "deleted", "version", "identifier", "beneficiary", "reference"]
+    by: Literal["id", "origin", "flag", "deleted", "version", "identifier", "beneficiary", "reference"]
     type: str
     value: str
     qualifier: str = ""  # the version, the identifier's system, or the member that contains the reference
@@ -106,6 +107,18 @@ class Graph:
         else:
             return None
         return found[0] if len(found) == 1 else None
+
+    def resolve_flag(self, reference: Doc, container: Doc) -> Doc:
+        """Return a target that no record needs, or only its `resourceType` if it cannot be read."""
+        type_ = self.type_of(reference, container)
+        target = self.target(reference)
+        query = target and Lookup("id", target.type, target.id)
+        is_needed_anyway = query in self.loaded or query in self.wanted if query else type_ in self.systems
+        if is_needed_anyway or string(reference, "reference").startswith("#"):
+            found = self.resolve(reference, container)
+        else:
+            found = next(iter(self.lookup(query._replace(by="flag"))), None) if query else None
+        return found or {"resourceType": type_}
 
     def resolve_last(self, reference: Doc, container: Doc, type_: str) -> Doc:
         """Return a Slot or a Schedule even if it was deleted. The result is empty if it is unknown."""

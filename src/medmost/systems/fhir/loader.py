@@ -78,6 +78,10 @@ class GraphLoader:
         graph.loaded |= {lookup: [] for lookup in wanted}
         for by, type_ in dict.fromkeys((lookup.by, lookup.type) for lookup in wanted):
             group = [lookup for lookup in wanted if (lookup.by, lookup.type) == (by, type_)]
+            if by == "flag":
+                found = await self._client.find_optional(type_, [lookup.value for lookup in group], until)
+                graph.loaded |= {Lookup(by, type_, str(entry.get("id"))): [entry] for entry in found}
+                continue
             if (by == "beneficiary" and not has_coverage) or not await self._is_provided(group[0], until):
                 continue
             try:

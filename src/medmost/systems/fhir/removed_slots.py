@@ -93,13 +93,18 @@ class RemovedSlots:
 
     async def _readable(self, value: object, type_: str) -> list[Doc]:
         """Like `_targets`, but omit the resources that fail, because an unreadable flag closes nothing."""
+        references = self._references(value, type_)
+        ids = {name.partition("/")[2] for name in references - self._fetched.keys()} - self._missing[type_]
         try:
-            return await self._targets(value, type_)
+            if type_ != "HealthcareService":  # no other request needs access to services
+                return await self._targets(value, type_)
+            found = await self._client.find_optional(type_, sorted(ids), self._until)
+            self._fetched |= {_reference_to(resource): resource for resource in found}
         except MedmostError as error:
             if not may_concern_one_record(error):
                 raise
-            self._missing[type_] |= {name.partition("/")[2] for name in self._references(value, type_)}
-            return []
+        self._missing[type_] |= ids
+        return [self._fetched[name] for name in sorted(references & self._fetched.keys())]
 
     def _resolve(self, reference: Doc, container: Doc) -> Doc:
         """Return the target of a reference among the resources that this write has read."""

@@ -6,7 +6,6 @@ import pytest
 
 from medmost.domain.errors import Refused
 from medmost.sync.rereads.promises import stated_times
-from medmost.systems.fhir.bundles import UNUSED_ID
 from support.memory.fhir_clinic import BOOKING, FILE, Clinic, coded, immunization, patient, ref
 from support.memory.fhir_offices import (
     DOCTORS,
@@ -43,6 +42,11 @@ def doctor(number: int = 1, **members) -> dict:
         ((*IN_PERSON, "Location/r9"), [BUILDING | {"status": "inactive"}], False),
         ((*IN_PERSON, "Location/r9"), [BUILDING, room(1, status="inactive")], False),
         ((*IN_PERSON, "HealthcareService/x"), [SERVICE | {"active": False}], False),
+        (
+            (*IN_PERSON, "Location/r2"),
+            [room(1, partOf=ref("Location/r2")), room(2, physicalType=None, status="inactive")],
+            False,
+        ),
         (BY_POST, [POST | {"active": False}], False),
         (BY_POST, [POST | {"period": {"end": "2020-01"}}], False),
         (BY_POST, [POST, doctor(active=False)], False),
@@ -54,6 +58,11 @@ def doctor(number: int = 1, **members) -> dict:
         (BY_POST, [POST | {"period": {"end": "01.01.2020"}}], True),
         (("Practitioner/d2", *IN_PERSON), [doctor(2, active=False)], True),
         ((*IN_PERSON, "Location/r2"), [room(2, status="inactive")], True),
+        (
+            (*IN_PERSON, "Location/r2"),
+            [room(1, name="Процедурная", physicalType=None), room(2, status="inactive")],
+            True,
+        ),
         ((*IN_PERSON, "HealthcareService/missing"), [], True),
     ],
 )
@@ -69,17 +78,15 @@ async def test_schedule_is_offered_and_booked_only_while_its_actors_work(actors,
     assert bool(clinic.server.written) == is_open
 
 
-@pytest.mark.parametrize("status", [403, 500])
+@pytest.mark.parametrize("status", [401, 403, 500])
 async def test_service_that_cannot_be_read_closes_and_holds_nothing(status: int) -> None:
     clinic = Clinic(*offices(), SERVICE | {"active": False}, schedule(1, *IN_PERSON, "HealthcareService/x"))
     server = clinic.server
     clinic.put(slot_of(1, "09:00"))
 
-    def reject(request):
-        is_affected = status == 403 or UNUSED_ID not in f"{request.url} {request.body}"
-        return server.reject(status, "no") if "HealthcareService" in request.url and is_affected else None
-
-    server.before = reject
+    server.before = lambda request: (
+        server.reject(status, "no") if "HealthcareService" in request.url else None
+    )
     assert (await clinic.fields("schedule", "s1"))["self_booking"] is True
     await clinic.create("visit", BOOKING | place(1, "09:00"))
     assert server.records["Slot"]["s1-0900"]["status"] == "busy"
@@ -129,6 +136,11 @@ async def test_house_call_says_so_and_belongs_to_the_doctors_clinic(members: dic
     )
     written = await clinic.update("visit", "a", comment="Код 12")
     assert written["participant"][1] == participant("Location/home")
+
+
+async def test_office_that_also_serves_house_calls_keeps_its_name() -> None:
+    clinic = Clinic(*offices(), room(1, type=[coded("OF"), coded("PTRES")]), *visit())
+    assert (await clinic.fields("visit", "a"))["room"] == "211"
 
 
 @pytest.mark.parametrize(("value", "copies", "states"), [(True, 0, {}), ("да", 1, {"invalid": 1})])

@@ -251,12 +251,12 @@ async def test_rows_with_the_same_name_get_their_methods(methods, names) -> None
 @pytest.mark.parametrize(
     ("status", "text"),
     [
-        ({"fastingStatusCodeableConcept": {"coding": [{"code": "NF"}]}}, "Кровь, не натощак"),
-        ({"fastingStatusCodeableConcept": {"text": "Натощак"}}, "Кровь, натощак"),
-        ({"fastingStatusDuration": {"value": 12, "code": "h"}}, "Кровь, 12 ч без еды"),
-        ({"fastingStatusCodeableConcept": {"coding": [{"code": "NG"}]}}, "Кровь"),
-        ({"fastingStatusCodeableConcept": {"text": "натощак, повтор ВИЧ"}}, "Кровь"),
-        ({"fastingStatusDuration": "12h"}, "Кровь"),
+        ({"fastingStatusCodeableConcept": {"coding": [{"code": "NF"}]}}, ["Биоматериал взят не натощак"]),
+        ({"fastingStatusCodeableConcept": {"text": "Натощак"}}, ["Биоматериал взят натощак"]),
+        ({"fastingStatusDuration": {"value": 12, "code": "h"}}, ["Биоматериал взят после 12 ч без еды"]),
+        ({"fastingStatusCodeableConcept": {"coding": [{"code": "NG"}]}}, []),
+        ({"fastingStatusCodeableConcept": {"text": "натощак, повтор ВИЧ"}}, []),
+        ({"fastingStatusDuration": "12h"}, []),
     ],
 )
 async def test_fasting_status_is_stated_with_the_specimen(status, text) -> None:
@@ -265,4 +265,16 @@ async def test_fasting_status_is_stated_with_the_specimen(status, text) -> None:
         patient(), blood, observation(valueInteger=9), report("Observation/o", specimen=[ref("Specimen/u")])
     )
     fields = await clinic.fields("result", "r")
-    assert (fields["conclusion"], fields["specimen"]) == (f"Биоматериал: {text}", "Кровь")
+    assert (fields["conclusion"].splitlines(), fields["specimen"]) == (["Биоматериал: Кровь", *text], "Кровь")
+
+
+async def test_rows_get_their_own_fasting_status_if_their_specimens_differ() -> None:
+    resources = []
+    for code in ("F", "NF"):
+        collection = {"fastingStatusCodeableConcept": {"coding": [{"code": code}]}}
+        resources.append({"resourceType": "Specimen", "id": code, "collection": collection})
+        resources.append(observation(code, valueInteger=5, specimen=ref(f"Specimen/{code}")))
+    fields = await Clinic(patient(), *resources, report("Observation/F", "Observation/NF")).fields(
+        "result", "r"
+    )
+    assert [row["name"] for row in fields["observations"]] == ["Глюкоза (натощак)", "Глюкоза (не натощак)"]

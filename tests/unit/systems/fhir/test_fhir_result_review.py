@@ -160,10 +160,16 @@ async def test_review_continues_after_an_outage_and_an_unreadable_record(tmp_pat
         server.before = lambda _: server.reject(400, "down")
         assert await review.run_for_command() is not None
         assert await progress(app) == 1
-        server.before = lambda request: server.reject(403, "no") if "alone" in request.url else None
+        server.before = lambda request: (
+            server.reject(403, "no") if "alone" in f"{request.url} {request.body}" else None
+        )
         assert await review.run_for_command() is None
         await app.engine.run_until_idle(0)
-        assert (SECRET in copies(app)["shared"], await progress(app)) == (False, None)
+        assert (SECRET in copies(app)["shared"], await progress(app)) == (False, 2)
+        server.before = lambda _: None
+        await review.run_for_command()
+        await app.engine.run_until_idle(0)
+        assert (SECRET in str(copies(app)), await progress(app)) == (False, None)
 
 
 async def test_copies_without_a_consent_are_withdrawn_only_if_they_disclose(tmp_path) -> None:
@@ -219,6 +225,9 @@ async def test_registered_documents_get_no_new_version_and_are_listed(tmp_path) 
             found = (documents.by_id(tx, app.context.cipher, row.document) for row in listed.rows)
             return [document.contents.record["Номер документа"] for document in found]
 
+        stored = await app.database.read(lambda tx: documents.page(tx, app.context.cipher, 0, 9))
+        served = {item.contents.record["Номер документа"] for item in stored if await register.file(item.uid)}
+        assert served == {"r", "alone", "own"}
         for _ in range(2):
             listed = await list_disclosed(app_of(app, tmp_path), ListDisclosed())
             names = await app.database.read(lambda tx, listed=listed: records(tx, listed))
@@ -263,3 +272,75 @@ async def test_document_that_was_already_sent_gets_no_second_version(tmp_path) -
         await verify(clinic, app, "result")
         assert await app.database.read(documents.count) == {DocumentState.REGISTERED: 2}
         assert await app.states("result") == {"level": 2}
+
+
+async def test_document_whose_registration_is_unconfirmed_is_listed(tmp_path) -> None:
+    async with released(clinic_with("panel"), tmp_path, Register()) as (app, upgrade):
+        await sign_all(app, tmp_path)
+        await upgrade()
+        listed = await list_disclosed(app_of(app, tmp_path), ListDisclosed())
+        assert [(row.reason, row.emdr_id) for row in listed.rows] == [("test", "")]
+
+
+def fasting(code: str) -> dict:
+    return BLOOD | {"collection": {"fastingStatusCodeableConcept": coded(code)}}
+
+
+@pytest.mark.parametrize(
+    ("state", "edit", "is_signed_again"),
+    [
+        ("registered", "saved", False),
+        ("signed", "saved", False),
+        ("registered", "renamed", False),
+        ("registered", "issued", True),
+        ("signed", "issued", True),
+        ("registered", "code", True),
+    ],
+)
+async def test_new_wording_with_a_harmless_edit_needs_no_signature(
+    tmp_path, state, edit, is_signed_again
+) -> None:
+    clinic = laboratory(fasting("NF"))
+    values = [hemoglobin(140) | {"id": id_, "method": {"text": id_}} for id_ in ("a", "b")]
+    report = signed_report("Observation/a", "Observation/b")
+    clinic.put(*values, report)
+    register = Register()
+    async with released(clinic, tmp_path, register) as (app, upgrade):
+        (document,) = await waiting(app)
+        await sign(app, document, await signature(tmp_path, document.contents.file))
+        if state == "registered":
+            await deliver(app)
+            await register.work()
+        await upgrade()
+        doctor = clinic.server.records["Practitioner"]["doctor"]
+        edits = {
+            "saved": [],
+            "renamed": [doctor | {"name": [{"family": "Зверев", "given": ["Пётр"]}]}],
+            "issued": [report | {"issued": "2026-09-02T10:00:00+03:00"}],
+            "code": [values[0] | {"code": {"text": "Гемоглобин"}}],
+        }
+        clinic.put(report | {"language": "ru"}, *edits[edit])
+        for _ in range(2):
+            await deliver(app)
+            await register.work()
+            await verify(clinic, app, "result")
+        unsigned = [item.contents.file.decode() for item in await waiting(app)]
+        assert ["не натощак" in file for file in unsigned] == [True] * is_signed_again
+        if not is_signed_again:
+            assert ([*register.latest().values()], await app.states("result")) == (
+                [document.contents.file],
+                {"level": 1},
+            )
+
+
+async def test_corrected_fasting_status_replaces_a_document(tmp_path) -> None:
+    clinic = laboratory()
+    register = Register()
+    async with released(clinic, tmp_path, register) as (app, upgrade):
+        await sign_all(app, tmp_path)
+        await register.work()
+        await upgrade()
+        for code, count in (("F", 0), ("NF", 1)):
+            clinic.put(fasting(code))
+            await verify(clinic, app, "result")
+            assert len(await waiting(app)) == count

@@ -104,6 +104,20 @@ async def test_entry_of_a_visit_follows_its_move(tmp_path) -> None:
         assert "Appointment/a" in await stored(app)
 
 
+async def test_entries_of_a_late_visit_outlast_the_day(tmp_path) -> None:
+    clinic = Clinic(*offices(), *visit(clocks=("23:00",)))
+    async with synchronized(clinic, tmp_path) as app:
+        await purge(app, datetime.fromisoformat(at("23:15")).timestamp() + MAX_VISIT.total_seconds())
+        assert [text in await stored(app) for text in ("Appointment/a", "Slot/s1-2300")] == [True, True]
+
+
+async def test_released_row_of_an_erased_visit_is_deleted(tmp_path) -> None:
+    async with synchronized(Clinic(*offices()), tmp_path) as app:
+        await store_as_released(app)
+        await purge(app, START)
+        assert [text in await stored(app) for text in ("Appointment/a", "Slot/s1-0900")] == [False, True]
+
+
 async def test_past_slots_are_not_recorded(tmp_path) -> None:
     past = at("09:00").replace("2030", "2020")
     clinic = Clinic(*offices(), slot_of(1, "09:00", "busy") | {"start": past, "end": past})

@@ -25,6 +25,7 @@ from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.authorization import Access, authorize, served_visibility
 from medmost.sync.pairs.context import Context
+from medmost.sync.pairs.disclosures import discloses_note
 from medmost.sync.pairs.working_set import WorkingSet
 from medmost.systems.contract import Page, Write
 
@@ -145,6 +146,8 @@ def can_serve_file(tx: Transaction, context: Context, document: StoredDocument) 
         and not is_retracted
         and work.same_patient(document.patient, row.patient_index)
         and authorize(work, document.patient) is Access.ALLOWED
+        # Release 0.10.0 may have put a note about a withheld test into the file (rule: own-notes-only).
+        and not discloses_note(work, row, document.contents.record or {})
     )
 
 

@@ -11,16 +11,16 @@ from contextlib import suppress
 from datetime import date
 
 from medmost.domain.record import Doc
-from medmost.systems.fhir.datatypes import UnreadableError, period_days
+from medmost.systems.fhir.bundles import member
+from medmost.systems.fhir.datatypes import UnreadableError, descendants, period_days
 from medmost.systems.fhir.normalize.owners import objects
-from medmost.systems.fhir.normalize.references import room_name
 
 Resolve = Callable[[Doc], Doc]
 """Returns the target of a reference, or only its `resourceType` if it cannot be read."""
 
 
 def has_closed_actor(schedule: Doc, resolve: Resolve, today: str) -> bool:
-    """Return whether all doctors of a Schedule are closed, or all of its rooms, other places or services."""
+    """Return whether all doctors of a Schedule are closed, or all of its rooms, buildings or services."""
     actors = [resolve(reference) for reference in objects(schedule.get("actor"))]
     if not any(actor.get("resourceType") == "Location" for actor in actors):
         working = [actor for actor in actors if not is_closed(actor, resolve, today)]
@@ -49,15 +49,22 @@ def _group_of(actor: Doc, actors: list[Doc], resolve: Resolve) -> str:
     """Return the name of the actors that can replace each other, or "" if this one decides nothing."""
     type_ = actor.get("resourceType")
     if type_ == "Location":
-        with suppress(UnreadableError):
-            return "room" if room_name(actor) else "place"
-        return "place"
+        return "building" if _is_building(actor, actors) else "room"
     if type_ == "Practitioner":  # a Schedule that also names the doctor's position ends with that position
         return "" if any(_practitioner_of(role, resolve) == actor for role in actors) else "doctor"
     if type_ == "PractitionerRole":
         is_vacant = "id" in actor and not actor.get("practitioner")
         return "" if is_vacant else "doctor"
     return "service" if type_ == "HealthcareService" else ""
+
+
+def _is_building(location: Doc, actors: list[Doc]) -> bool:
+    """Return whether a Location is stated to be something larger than a room."""
+    types = {str(entry["code"]) for _, entry in descendants(location.get("physicalType")) if "code" in entry}
+    parents = (str(member(actor, "partOf", "reference")) for actor in actors)
+    return bool(types and "ro" not in types) or any(
+        parent.endswith(f"Location/{location.get('id')}") for parent in parents
+    )
 
 
 def _practitioner_of(role: Doc, resolve: Resolve) -> Doc:

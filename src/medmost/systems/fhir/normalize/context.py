@@ -11,6 +11,7 @@ from collections import Counter
 from collections.abc import Iterable
 from contextlib import suppress
 from datetime import date
+from typing import NamedTuple
 
 from medmost.domain.marks import HEADING, SPECIMEN, SUSCEPTIBILITIES, mentions
 from medmost.domain.record import Doc
@@ -76,16 +77,15 @@ def read_specimen(reference: Doc, container: Doc, record: Normalized, graph: Gra
         stated_name(element(specimen, "type")) or string(reference, "display"),
         stated_name(element(element(specimen, "collection"), "bodySite")),
     )
-    full_name = ", ".join(
-        filter(None, (name, "" if mentions(name, site) else site, _fasting_status(collection)))
-    )
+    full_name = ", ".join(filter(None, (name, "" if mentions(name, site) else site)))
     is_contained = string(reference, "reference").startswith("#")
     if not is_contained and (
         stored := specimen.get("id") or ((target := graph.target(reference)) and target.id)
     ):
         record.specimens.add(str(stored))
     notes = specimen_notes(specimen, container if is_contained else None, record.doc, graph)
-    return Specimen(full_name, collected_at, stated, warnings_of(specimen, graph.terms), notes)
+    warnings = warnings_of(specimen, graph.terms)
+    return Specimen(full_name, collected_at, stated, warnings, notes, _fasting_status(collection))
 
 
 def earliest_time(rows: list[ResultRow], specimens: list[Specimen]) -> str:
@@ -95,15 +95,33 @@ def earliest_time(rows: list[ResultRow], specimens: list[Specimen]) -> str:
     return min(times, key=lambda text: (day_of(text), date_text(text)), default="")
 
 
-def add_context(rows: list[ResultRow], specimens: list[Specimen], title: str, taken_at: str) -> list[str]:
+class ReportContext(NamedTuple):
+    lines: list[str]  # they apply to all rows
+    details: list[str]  # see `Statement.details`
+
+
+def add_context(rows: list[ResultRow], specimens: list[Specimen], title: str, taken_at: str) -> ReportContext:
     """Complete the names of a report's rows, and return the lines that apply to all of them."""
     lines = _add_headings(rows, title)
     lines += _add_specimens(rows, specimens, title)
     methods = _distinguishing_methods(rows)
     lines += _add_dates(rows, taken_at)
-    for row, method in methods.items():
-        row.name += f" ({method})"
-    return lines
+    statuses = _fasting_statuses(rows, specimens)
+    shared = set(statuses.values()) if statuses else {specimen.fasting for specimen in specimens}
+    details = [f"Биоматериал взят {status}" for status in shared if status and len(shared) == 1]
+    lines += details
+    for row, text in (*methods.items(), *(statuses.items() if len(shared) > 1 else ())):
+        if text:
+            details.append(f" ({text})")
+            row.name += details[-1]
+    return ReportContext(lines, list(dict.fromkeys(details)))
+
+
+def _fasting_statuses(rows: list[ResultRow], specimens: list[Specimen]) -> dict[ResultRow, str]:
+    """Return each measured row's status. The report's applies to a row only if all its specimens agree."""
+    listed = {specimen.fasting for specimen in specimens}
+    default = specimens[0] if len(listed) == 1 else _NO_SPECIMEN
+    return {row: _specimen(row, default).fasting for row in _measured(rows)}
 
 
 def _distinguishing_methods(rows: list[ResultRow]) -> dict[ResultRow, str]:
@@ -128,7 +146,7 @@ def _fasting_status(collection: Doc) -> str:
         stated = [code for _, code in codes(concept)] + [label(concept).casefold()]
         if duration := element(collection, "fastingStatusDuration"):
             unit = _DURATION_UNITS.get(string(duration, "code") or string(duration, "unit"))
-            return f"{amount_text(duration, 'fastingStatusDuration')} {unit} без еды" if unit else ""
+            return f"после {amount_text(duration, 'fastingStatusDuration')} {unit} без еды" if unit else ""
         return next((_FASTING[value] for value in stated if value in _FASTING), "")
     return ""
 

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from functools import partial
+
 from medmost.domain.record import Doc
 from medmost.systems.fhir.bundles import member
 from medmost.systems.fhir.comments import citizens_part
@@ -22,7 +24,7 @@ from medmost.systems.fhir.identifiers import CLINICS, INN, OGRN, SCHEDULE, curre
 from medmost.systems.fhir.normalize.closed_actors import ends_before, has_closed_actor, is_closed
 from medmost.systems.fhir.normalize.owners import objects
 from medmost.systems.fhir.normalize.participants import is_vacant_role
-from medmost.systems.fhir.normalize.places import name_room, of_type, workplaces
+from medmost.systems.fhir.normalize.places import name_room, workplaces
 from medmost.systems.fhir.normalize.visit_actors import set_doctor_and_place
 from medmost.systems.fhir.terminology import SNOMED, system_name
 
@@ -50,9 +52,9 @@ def schedule(record: Normalized, graph: Graph) -> None:
     put_first(doc, system, current_identifier(doc, system, graph.today) or {"value": doc.get("id")})
     if "actor" in doc:
         actors = elements(doc, "actor")
-        name_room(actors, doc, graph)
         places = workplaces(actors, doc, graph)
         _apply_closures(doc, actors, graph)
+        name_room(actors, doc, graph)
         doc["actor"] = sorted(actors, key=lambda actor: is_vacant_role(actor, doc, graph)) + places
     if horizon := period_days(element(doc, "planningHorizon")):
         doc["planningHorizon"] = horizon
@@ -67,22 +69,14 @@ def schedule(record: Normalized, graph: Graph) -> None:
 
 
 def _apply_closures(doc: Doc, actors: list[Doc], graph: Graph) -> None:
-    """Close a Schedule whose doctor, room or service is closed, or else put a working doctor first."""
-
-    def resolve(reference: Doc) -> Doc:
-        error_count = len(graph.errors)
-        target = graph.resolve(reference, doc)
-        del graph.errors[error_count:]  # an unreadable flag closes nothing
-        return target or {"resourceType": graph.type_of(reference, doc)}
-
+    """Close a Schedule whose doctor, room or service is closed, or else put the working ones first."""
+    resolve = partial(graph.resolve_flag, container=doc)
     if doc.get("active") is False or ends_before(doc.get("planningHorizon"), graph.today):
         return
     if has_closed_actor(doc, resolve, graph.today):
         doc["active"] = False
-        return
-    doctors = of_type(actors, "Practitioner")
-    departed = [actor for actor in doctors if is_closed(resolve(actor), resolve, graph.today)]
-    actors.sort(key=departed.__contains__)
+    else:
+        actors[:] = sorted(actors, key=lambda actor: is_closed(resolve(actor), resolve, graph.today))
 
 
 def slot(record: Normalized, _graph: Graph) -> None:

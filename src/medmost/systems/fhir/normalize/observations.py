@@ -66,6 +66,7 @@ class Specimen:
     stated: tuple[str, ...] = ()  # its type and body site in the source's own words
     warnings: tuple[tuple[str, str], ...] = ()  # see `specimen_conditions.warnings_of`
     notes: SpecimenNotes = field(default_factory=SpecimenNotes)
+    fasting: str = field(default="", compare=False)
 
 
 @dataclass(eq=False)

@@ -83,8 +83,11 @@ def identify(reference: Doc, container: Doc, graph: Graph, expected_type: str = 
 
 
 def is_home(location: Doc) -> bool:
-    """Return whether a Location is the patient's residence."""
-    return any(entry.get("code") == "PTRES" for _, entry in descendants(location.get("type")))
+    """Return whether a Location is only the patient's residence, and not an office with that type too."""
+    concepts = location.get("type")
+    return isinstance(concepts, list) and {
+        any(entry.get("code") == "PTRES" for _, entry in descendants(concept)) for concept in concepts
+    } == {True}
 
 
 def _home_name(stated: str) -> str:

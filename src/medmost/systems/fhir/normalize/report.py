@@ -76,7 +76,7 @@ def diagnostic_report(
     _set_equipment(doc, observations, graph)
     performers = _set_performers(doc, graph)
     taken_at = effective(doc) or earliest_time(rows, specimens)
-    context = add_context(rows, specimens, string(doc["code"], "text"), taken_at)
+    context, details = add_context(rows, specimens, string(doc["code"], "text"), taken_at)
     doc["contained"] = [row.doc | {"code": row.doc["code"] | {"text": _marked_name(row)}} for row in rows]
     findings = [label(concept) or answer(concept) for concept in elements(doc, "conclusionCode")]
     doc.pop("conclusionCode", None)
@@ -99,7 +99,7 @@ def diagnostic_report(
         }
         if (hidden := hidden_note_digests(rows, specimens)) or stated["notes"]:
             stated["hidden_notes"] = msgspec.to_builtins(hidden)
-        doc[ADDED] = {STATED: stated}
+        doc[ADDED] = {STATED: stated | ({"details": details} if details else {})}
     remarks = _remark_lines(rows)
     lines += [*texts, *remarks.values(), *note_lines(source, rows, specimens)]
     if is_incomplete or not all(findings):

@@ -30,6 +30,7 @@ from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.sync.rereads.verification import Verification
 from medmost.systems.contract import ComposesRecords
 from medmost.systems.http.limits import request_purpose
+from medmost.systems.isolation import attempt
 from medmost.systems.retries import with_retries
 
 ACTION: Final = "result.review"
@@ -122,17 +123,23 @@ class ResultReview:
     async def _read(self, refs: list[str]) -> tuple[list[Observation], set[str]]:
         """Read and ingest records. Return those that a search has found, and the IDs that have failed."""
         collector = self._verification.collector(RESULT)
-        system = self._poller.system
-        found: list[Observation] = []
         try:
-            if refs and isinstance(system, ComposesRecords):
-                requested_at = self._context.clock.now()
-                found = await with_retries(partial(system.read_many, RESULT, refs))
-                await collector.add(found, requested_at)
+            requested_at = self._context.clock.now()
+            search = await attempt(self._search, refs)
+            found = [] if isinstance(search, MedmostError) else search
+            await collector.add(found, requested_at)
             await collector.read(sorted(set(refs) - {record.ref for record in found}))
         finally:
             await collector.finish()
+        if isinstance(search, MedmostError):  # one denied record has failed the search for all
+            found = await self._search([ref for ref in refs if ref not in collector.failed_refs])
         return found, collector.failed_refs
+
+    async def _search(self, refs: list[str]) -> list[Observation]:
+        system = self._poller.system
+        if not refs or not isinstance(system, ComposesRecords):
+            return []
+        return await with_retries(partial(system.read_many, RESULT, refs))
 
     def _finish_page(
         self, tx: Transaction, refs: dict[int, str], records: list[Observation], failed: set[str]

@@ -153,7 +153,9 @@ async def test_operator_sees_that_the_name_was_the_reason(tmp_path) -> None:
 
 
 async def test_review_continues_after_an_outage_and_an_unreadable_record(tmp_path) -> None:
-    clinic = clinic_with("alone", "shared")
+    clinic = clinic_with("shared")
+    denied = signed_report("Observation/p", specimen=[ref("Specimen/other")])
+    clinic.put(hemoglobin(140) | {"id": "p"}, denied | {"id": "alone"})
     async with released(clinic, tmp_path) as (app, upgrade):
         review = await upgrade()
         server = clinic.server

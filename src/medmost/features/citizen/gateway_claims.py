@@ -6,6 +6,8 @@ import re
 from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
+from msgspec.structs import replace
+
 from medmost.auth.openid_client import claim_at
 from medmost.config.settings import CitizenClaims
 from medmost.domain.errors import Refused
@@ -68,7 +70,8 @@ def parse_account(claims: dict[str, Any], paths: CitizenClaims) -> EsiaAccount:
     }
     person = _in_esia_format(person)
     kids = [_in_esia_format(kid) for kid in _elements(claim(paths.children)) if _oid(kid.get("id"))]
-    holders = parse_holders(oid, person, person["documents"], {"elements": kids})
+    parsed = parse_holders(oid, person, person["documents"], {"elements": kids})
+    holders = tuple(replace(holder, through_gateway=True) for holder in parsed)
     # The identity rules treat an unknown value as no contradiction, so they need the birth date and SNILS.
     required = (
         (paths.oid, bool(oid)),

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
-from medmost.domain.identity import Person, person_of, same_person_by_identity
+from medmost.domain.identity import Person, compare_with_consenter, person_of, same_person_by_identity
 from medmost.domain.record import Side
 from medmost.features.links.matching import person_of_holder
 from medmost.store.records import patients
@@ -23,6 +23,13 @@ def covers_only_holder(work: WorkingSet, link: StoredLink, holder: EsiaPolicyHol
     """Return whether the link covers a card, and the account alone identifies the patient on each of them."""
     cards = [card for row in _policies(work, link) if (card := _person_on_card(work, row))]
     return bool(cards) and all(is_identified(card, holder, link.policy_number) for card in cards)
+
+
+def is_undisputed(link: StoredLink, holder: EsiaPolicyHolder) -> bool:
+    """Return whether ЕСИА itself lists no other policy for the holder, who is the person that consented."""
+    if holder.through_gateway or holder.policies or link.holder is None:
+        return False
+    return compare_with_consenter(link.holder, person_of_holder(holder, link.policy_number)).answer == "same"
 
 
 def covers_policy_in_force(work: WorkingSet, link: StoredLink) -> bool:

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from medmost.domain.consent import Suspension, age
 from medmost.domain.identity import Person
 from medmost.domain.states import PairState
-from medmost.features.citizen.linked_cards import covers_only_holder, covers_policy_in_force
+from medmost.features.citizen.linked_cards import covers_only_holder, covers_policy_in_force, is_undisputed
 from medmost.features.links.matching import person_of_holder
 from medmost.store.records import links, pair_queries
 from medmost.store.records.links import StoredLink
@@ -123,11 +123,12 @@ def _choices(
 def _unlisted_choice(work: WorkingSet, holder: EsiaPolicyHolder, link: StoredLink) -> PolicyChoice:
     """Return the choice for a link whose number the sign-in does not list, so that it can be withdrawn.
 
-    The number is unverified, so the records are shown only if the account alone identifies the patient.
+    The number is unverified. If ЕСИА lists or may list another one, the records are shown only if the account
+    alone identifies the patient.
     """
     number = link.policy_number
     choice = next(_choices(work, holder, [Policy(number=number, verified=False)], link))
-    if not covers_only_holder(work, link, holder):
+    if not (is_undisputed(link, holder) or covers_only_holder(work, link, holder)):
         obstacle = _obstacle(work, number, link, None) or "unmatched"
         return replace(choice, concealed=True, obstacle=obstacle, progress=None)
     # A representative cannot type a number, and needs a verified one to renew their consent.

@@ -46,6 +46,7 @@ def account(paths=None, **changes):
 def test_claims_describe_the_account_under_its_esia_id():
     (owner,) = account().holders
     assert (account().oid, account().trusted, owner.oid) == ("1000300047", True, "1000300047")
+    assert owner.through_gateway
     assert (owner.birth_date, owner.snils, owner.sex) == ("1991-12-10", "11223344595", "female")
     assert [(policy.number, policy.verified) for policy in owner.policies] == [(NUMBER, True)]
 

@@ -26,9 +26,9 @@ NEWBORN = ANNA | {"first_name": "Новорожденная"}
 NOT_CONFIRMED = "MM-LINK-NOT-CONFIRMED"
 
 
-def holder(person, *numbers, oid="1", child=False, verified=False):
+def holder(person, *numbers, oid="1", child=False, verified=False, gateway=True):
     policies = tuple(Policy(number=number, verified=verified) for number in numbers)
-    return EsiaPolicyHolder(oid=oid, child=child, policies=policies, **person)
+    return EsiaPolicyHolder(oid=oid, child=child, policies=policies, through_gateway=gateway, **person)
 
 
 def session(*holders):
@@ -379,6 +379,20 @@ async def test_online_link_is_compared_with_the_card_once_its_number_is_not_list
     assert "disputed" not in str(await site.pages.export(corrected))
     await site.edit(card, snils=ANNA["snils"])
     assert "disputed" in str(await site.pages.export(corrected))
+
+
+@pytest.mark.parametrize("is_paper", [False, True])
+async def test_card_without_a_snils_is_shown_if_esia_itself_lists_no_policy(site, is_paper):
+    await site.register(FIRST, ANNA | {"snils": None})
+    await (site.link(FIRST) if is_paper else site.agree(session(holder(ANNA, FIRST, verified=True))))
+    await site.sends(FIRST, "own")
+    direct = session(holder(ANNA, gateway=False))
+    assert [(choice.obstacle, choice.verified) for choice in await site.pages.choices(direct)] == [
+        ("", False)
+    ]
+    assert "own" in str(await site.pages.export(direct))
+    for other in (holder(ANNA), holder(ANNA, SECOND, gateway=False), holder(ZOYA, gateway=False)):
+        assert "own" not in str(await site.pages.export(session(other)))
 
 
 async def test_paper_whose_card_is_not_read_yet_can_be_withdrawn(site):

@@ -25,6 +25,7 @@ from support.documents.clinic import (
     clinic,
     deliver,
     record,
+    restart,
     sign,
     sign_all,
     signature,
@@ -98,6 +99,25 @@ async def test_next_version_stays_in_the_registered_edition(tmp_path: Path) -> N
         env.emias.edit("result", ref, conclusion="Исправлено")
         await deliver(env)
         assert [(document.edition, document.version) for document in await waiting(env)] == [("75", 2)]
+
+
+async def test_signed_file_that_predates_its_edition_is_replaced(tmp_path: Path) -> None:
+    clock = ManualClock()
+    editions = {"result": ["186"]}
+    async with clinic(tmp_path, clock=clock, editions=editions) as env:
+        env.emias.put("result", record("result"))
+        await deliver(env)
+        (first,) = await waiting(env)
+        await sign_all(env, tmp_path)
+        clock.at += 3 * DAY
+        start = datetime.fromtimestamp(clock.at - DAY, UTC)
+        await load_kinds(env, e186=("Да", f"{start:%d.%m.%Y}", ""), e170=VISIBLE)
+        register = Register()
+        register.connect(env)
+        await restart(env, tmp_path, remd=register.at(tmp_path), editions=editions)
+        assert register.cards == {}
+        (second,) = await waiting(env)
+        assert (second.edition, second.made_at > first.made_at) == ("186", True)
 
 
 async def test_custom_header_keeps_its_edition_and_cannot_backdate_a_document(tmp_path: Path) -> None:

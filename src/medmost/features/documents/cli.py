@@ -208,6 +208,9 @@ def show_missing_data(response: DocumentCheck) -> None:
             valid=valid, invalid=invalid
         )
     )
+    if response.passing:
+        message = _("Documents that were checked and pass the ministry's rules: {count}")
+        print_localized(message.format(count=response.passing), style="green")
     if response.violating:
         message = _("Other records, whose documents violate the ministry's rules: {count}")
         print_localized(message.format(count=response.violating), style="red")

@@ -176,7 +176,8 @@ class DocumentCheck(Struct, kw_only=True):
 
     `violating` is the number of complete records whose documents violate the ministry's rules.
     `package_errors` explains why packages of rules cannot be used, and `without_rules` lists the editions
-    that have no package.
+    that have no package. `passing` is the number of documents that were checked against a package and
+    violate no rule.
     """
 
     whole: int
@@ -191,6 +192,7 @@ class DocumentCheck(Struct, kw_only=True):
     violations: list[RuleViolation] = []
     package_errors: list[LocalizedText] = []
     without_rules: list[str] = []
+    passing: int = 0
 
 
 @operation("documents.check", Right.RECORDS)

@@ -76,6 +76,7 @@ async def test_violations_are_counted_with_an_example_and_hold_back_nothing(tmp_
         await deliver(env)
         code, response, output = await check(env, tmp_path, capsys)
         assert (code, response.whole, response.violating, response.lacking) == (1, 1, 2, 0)
+        assert (response.passing, "pass the ministry's rules: 1" in output) == (1, True)
         (row,) = response.violations
         assert (row.edition, row.records, row.rule["ru"]) == ("186", 2, "У3-1. Недопустимый текст …")
         assert f" 2 {row.example} У3-1" in " ".join(output.split())
@@ -95,6 +96,7 @@ async def test_missing_packages_are_mentioned_once_and_are_no_failure(tmp_path: 
         await deliver(env)
         code, response, output = await check(env, tmp_path, capsys)
         assert (code, response.whole, output.count("ministry's rules")) == (0, 1, 1)
+        assert response.passing == 0
         assert "rules/170/, rules/174/, rules/186/" in output
 
 

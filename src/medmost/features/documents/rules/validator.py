@@ -27,6 +27,7 @@ class Validator:
     Attributes:
         missing: The editions that have no package.
         errors: The reason why an edition's package cannot be used.
+        passing: The number of documents that were validated and violate no rule.
     """
 
     def __init__(self, folder: Path) -> None:
@@ -34,6 +35,7 @@ class Validator:
         self._processes: dict[str, Process] = {}
         self.missing: set[str] = set()
         self.errors: dict[str, Message] = {}
+        self.passing = 0
 
     async def load(self, edition: Edition) -> bool:
         """Return whether an edition has a usable package."""
@@ -63,6 +65,7 @@ class Validator:
         if not await self.load(edition):
             return []
         found = await self._exchange(edition.number, orjson.dumps(document.decode()) + b"\n")
+        self.passing += found == []
         return [Message.from_dict(violation) for violation in found or ()]
 
     async def _exchange(self, number: str, request: bytes) -> Any:

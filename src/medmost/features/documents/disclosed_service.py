@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from functools import partial
 from typing import Final, NamedTuple
 
@@ -53,13 +54,18 @@ async def list_disclosed(app: App, _request: ListDisclosed) -> DisclosedDocument
         if not page:
             break
         after = page[-1].id
+        others = []
         noted = []
         for document in filter(_is_sent_result, page):
             fields = fields_to_send(app.context, RESULT, document.contents.record or {})
             if withholds_copy(app.context.mappings[RESULT].rule, fields):
                 rows.append(_line(document, "test"))
-            elif RESULT in app.context.normalized_kinds and specimen_notes_in(fields):
-                noted.append(document)
+            elif RESULT in app.context.normalized_kinds:
+                others.append(document)
+                noted += [document] if specimen_notes_in(fields) else []
+        named = await _named_only_at_clinic(app, others)
+        rows += [_line(document, "test") for document in named]
+        noted = [document for document in noted if document not in named]
         rows += [_line(document, "note") for document in await _with_shared_specimen(app, noted)]
     return DisclosedDocuments(sorted(rows, key=lambda row: row.document))
 
@@ -68,16 +74,40 @@ def _is_sent_result(document: StoredDocument) -> bool:
     return document.kind == RESULT and document.state in (DocumentState.SENT, DocumentState.REGISTERED)
 
 
+async def _named_only_at_clinic(app: App, sent: list[StoredDocument]) -> list[StoredDocument]:
+    """Return the documents whose test is withheld by a name that no copy shows, such as that of its code."""
+    refs = await app.database.read(partial(_withheld_refs, context=app.context, sent=sent))
+    mapping = app.context.mappings[RESULT]
+    readings = {ref: mapping.read(Side.EMIAS, doc) for ref, doc in (await _read(app, refs.values())).items()}
+    named = {
+        ref
+        for ref, reading in readings.items()
+        if reading.is_restricted_by_name and not withholds_copy(mapping.rule, reading.fields)
+    }
+    return [document for document in sent if refs.get(document.pair) in named]
+
+
+def _withheld_refs(tx: Transaction, context: Context, sent: list[StoredDocument]) -> dict[int, str]:
+    """Return the clinic's ID of each of the documents' results that is restricted now, by its pair."""
+    rows = WorkingSet(tx, context).open_pairs({document.pair for document in sent})
+    sources = {row.pair.id: row.pair.emias for row in rows}
+    return {id_: source.ref for id_, source in sources.items() if source.restricted and source.ref}
+
+
+async def _read(app: App, refs: Collection[str]) -> dict[str, Doc]:
+    """Return the results that the clinic's FHIR server still has, by their IDs."""
+    system = app.systems[Side.EMIAS]
+    if not refs or not isinstance(system, ComposesRecords):
+        return {}
+    with request_purpose("audit"):
+        records = await with_retries(partial(system.read_many, RESULT, sorted(refs)))
+    return {record.ref: record.doc for record in records if record.doc}
+
+
 async def _with_shared_specimen(app: App, noted: list[StoredDocument]) -> list[StoredDocument]:
     """Return the documents whose specimen serves a withheld result, or may if either cannot be read."""
-    system = app.systems[Side.EMIAS]
     candidates = await app.database.read(partial(_candidates, context=app.context, noted=noted))
-    if not candidates or not isinstance(system, ComposesRecords):
-        return []
-    refs = sorted({ref for entry in candidates for ref in (entry.ref, *entry.other_refs) if ref})
-    with request_purpose("audit"):
-        records = await with_retries(partial(system.read_many, RESULT, refs))
-    docs = {record.ref: record.doc for record in records if record.doc}
+    docs = await _read(app, {ref for entry in candidates for ref in (entry.ref, *entry.other_refs) if ref})
     read = partial(app.context.mappings[RESULT].read, Side.EMIAS)
     withheld = {ref for ref, doc in docs.items() if read(doc).restricted}
     found = []

@@ -284,6 +284,17 @@ async def test_document_whose_registration_is_unconfirmed_is_listed(tmp_path) ->
         assert [(row.reason, row.emdr_id) for row in listed.rows] == [("test", "")]
 
 
+async def test_document_is_listed_if_only_its_code_names_the_test(tmp_path) -> None:
+    clinic = clinic_with("panel")
+    coding = {"system": "http://loinc.org", "code": "7918-6", "display": "HIV 1+2 Ab"}
+    clinic.put(HIV | {"code": {"text": "Антитела 1/2 + p24", "coding": [coding]}})
+    async with released(clinic, tmp_path, Register()) as (app, upgrade):
+        await sign_all(app, tmp_path)
+        await (await upgrade()).run_for_command()
+        listed = await list_disclosed(app_of(app, tmp_path), ListDisclosed())
+        assert [row.reason for row in listed.rows] == ["test"]
+
+
 def fasting(code: str) -> dict:
     return BLOOD | {"collection": {"fastingStatusCodeableConcept": coded(code)}}
 

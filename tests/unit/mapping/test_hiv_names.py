@@ -131,6 +131,19 @@ async def test_fhir_value_is_also_named_by_its_code_and_its_other_reports(
         assert await app.states("result") == {"withheld" if "HIV" in name else "level": 2}
 
 
+@pytest.mark.parametrize("hiv_row", ["Observation/hiv", "#hiv"])
+async def test_title_of_a_larger_report_does_not_withhold_one_of_its_values(tmp_path, hiv_row: str) -> None:
+    hiv = observation("hiv", code={"text": "Антитела"}, valueString="обнаружены")
+    contained = {"contained": [hiv]} if hiv_row == "#hiv" else {}
+    larger = report("Observation/o", hiv_row, id="all", code={"text": "Биохимия, ВИЧ, RW"}, **contained)
+    alt = observation(code={"text": "АЛТ"}, valueString="24")
+    clinic = Clinic(patient(), alt, *([] if contained else [hiv]), larger, report("Observation/o"))
+    async with clinic.synchronized(
+        tmp_path, compiled=with_in_person_services(MAPPINGS, ["A26.06.049"])
+    ) as app:
+        assert await app.states("result") == {"withheld": 1, "level": 1}
+
+
 @pytest.mark.parametrize("page", ["docs/en/going-live.md", "docs/ru/going-live.md"])
 def test_codes_are_those_of_the_manual(page: str) -> None:
     listed = re.search(r"in_person_services = \[\n(.*?)\]", (ROOT / page).read_text(), re.DOTALL)[1]

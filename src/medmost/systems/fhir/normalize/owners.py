@@ -104,6 +104,17 @@ def other_owners(record: Normalized, members: list[Doc], visited: set[str], grap
     return found
 
 
+def fully_included(owners: list[Doc], parts: list[Doc]) -> list[Doc]:
+    """Return the owners that have no values but these. The title of any other may refer to another value."""
+    keys = {key for part in parts if part.get("resourceType") == "Observation" for key in keys_of(part)}
+    found = []
+    for owner in owners:  # a panel comes before its own owners
+        if all(member_keys({"result": reference}) & keys for reference in _members(owner)):
+            found.append(owner)
+            keys |= keys_of(owner) if owner.get("resourceType") == "Observation" else set()
+    return found
+
+
 def _members(owner: Doc) -> Iterator[Doc]:
     """Yield the references to members. Malformed resources are read too, because a held one still counts."""
     for _, part in descendants(owner):

@@ -10,7 +10,7 @@ from medmost.app import App
 from medmost.domain.marks import RESULT, specimen_notes_in
 from medmost.domain.placeholders import HELD
 from medmost.domain.reasons import Reason, reasons_of
-from medmost.domain.record import Doc, Side
+from medmost.domain.record import Doc, Pair, Side
 from medmost.domain.states import DocumentState
 from medmost.features.documents.cda.parse import organization_and_patient
 from medmost.features.documents.schemas import (
@@ -88,10 +88,15 @@ async def _named_only_at_clinic(app: App, sent: list[StoredDocument]) -> list[St
 
 
 def _withheld_refs(tx: Transaction, context: Context, sent: list[StoredDocument]) -> dict[int, str]:
-    """Return the clinic's ID of each of the documents' results that is restricted now, by its pair."""
+    """Return the clinic's ID of each of the documents' results that may be withheld, by its pair."""
     rows = WorkingSet(tx, context).open_pairs({document.pair for document in sent})
-    sources = {row.pair.id: row.pair.emias for row in rows}
-    return {id_: source.ref for id_, source in sources.items() if source.restricted and source.ref}
+    withheld = (row.pair for row in rows if _may_be_withheld(context, row.pair))
+    return {pair.id: pair.emias.ref for pair in withheld if pair.emias.ref}
+
+
+def _may_be_withheld(context: Context, pair: Pair) -> bool:
+    doc = pair.emias.doc
+    return doc is None or context.mappings[RESULT].read(Side.EMIAS, doc).restricted
 
 
 async def _read(app: App, refs: Collection[str]) -> dict[str, Doc]:
@@ -122,7 +127,6 @@ async def _with_shared_specimen(app: App, noted: list[StoredDocument]) -> list[S
 def _candidates(tx: Transaction, context: Context, noted: list[StoredDocument]) -> list[_Noted]:
     """Omit the documents of patients whose stored results are all unrestricted."""
     work = WorkingSet(tx, context)
-    read = partial(context.mappings[RESULT].read, Side.EMIAS)
     candidates = []
     for document in noted:
         rows = work.personal_records(work.group(document.patient)) if document.patient else []
@@ -131,11 +135,7 @@ def _candidates(tx: Transaction, context: Context, noted: list[StoredDocument]) 
         withheld = {
             pair.emias.ref or "" for pair in results.values() if Reason.RESTRICTED in reasons_of(pair)
         }
-        unknown = {
-            pair.emias.ref or ""
-            for pair in results.values()
-            if (doc := pair.emias.doc) is None or read(doc).restricted
-        }
+        unknown = {pair.emias.ref or "" for pair in results.values() if _may_be_withheld(context, pair)}
         if refs := sorted(withheld | unknown):
             candidates.append(_Noted(document, (own and own.emias.ref) or "", refs, withheld))
     return candidates

@@ -6,7 +6,7 @@ table `result_reread`, so that it never waits for the clinic's system.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from typing import Final
 
 import msgspec
@@ -18,6 +18,8 @@ from medmost.store.records import pairs
 from medmost.store.transaction import Transaction, query_in
 
 SETTING: Final = "results.review"
+UNREAD_SETTING: Final = "results.unread"
+"""The size of `result_reread`, so that `status` need not count it. A deleted pair leaves it too high."""
 PAGE_SIZE: Final = 200
 
 
@@ -38,7 +40,7 @@ def position(tx: Transaction) -> Position | None:
 def count_reviewed(tx: Transaction, total: int) -> int | None:
     """Return how many of the `total` results are reviewed, or None if the review has finished."""
     current = position(tx)
-    unread = int(tx.execute("SELECT COUNT(*) FROM result_reread").fetchone()[0])
+    unread = _unread(tx)
     if current is None and not unread:
         return None
     return max(0, (total if current is None else min(total, current.scanned)) - unread)
@@ -63,9 +65,12 @@ def end_scan(tx: Transaction) -> None:
     settings.delete(tx, SETTING)
 
 
-def add_rereads(tx: Transaction, ids: Iterable[int], current: Position) -> None:
+def add_rereads(tx: Transaction, ids: Collection[int], current: Position) -> None:
     query = "INSERT INTO result_reread (pair, rank) VALUES (?,?) ON CONFLICT DO NOTHING"
-    tx.executemany(query, [(id_, int(current.reads_all)) for id_ in ids])
+    new = set(ids) - _listed(tx, ids)
+    unread = _unread(tx) + len(new)
+    tx.executemany(query, [(id_, int(current.reads_all)) for id_ in sorted(new)])
+    _save_unread(tx, unread)
 
 
 def next_rereads(tx: Transaction) -> list[int]:
@@ -74,12 +79,35 @@ def next_rereads(tx: Transaction) -> list[int]:
 
 
 def finish_rereads(tx: Transaction, ids: Iterable[int]) -> None:
-    query_in(tx, "DELETE FROM result_reread WHERE pair IN (?…)", (), sorted(ids))
+    listed = _listed(tx, ids)
+    unread = _unread(tx) - len(listed)
+    query_in(tx, "DELETE FROM result_reread WHERE pair IN (?…)", (), sorted(listed))
+    _save_unread(tx, unread)
 
 
 def postpone_rereads(tx: Transaction, ids: Iterable[int]) -> None:
     """Move these pairs behind those that have been tried less often."""
     query_in(tx, "UPDATE result_reread SET rank = rank + 2 WHERE pair IN (?…)", (), sorted(ids))
+
+
+def _listed(tx: Transaction, ids: Iterable[int]) -> set[int]:
+    query = "SELECT pair FROM result_reread WHERE pair IN (?…)"
+    return {id_ for (id_,) in query_in(tx, query, (), sorted(ids))}
+
+
+def _is_empty(tx: Transaction) -> bool:
+    return tx.execute("SELECT MIN(pair) FROM result_reread").fetchone()[0] is None
+
+
+def _unread(tx: Transaction) -> int:
+    return 0 if _is_empty(tx) else max(1, int(settings.setting(tx, UNREAD_SETTING) or 0))
+
+
+def _save_unread(tx: Transaction, count: int) -> None:
+    if _is_empty(tx):
+        settings.delete(tx, UNREAD_SETTING)
+    else:
+        settings.set_setting(tx, UNREAD_SETTING, str(count))
 
 
 def _save(tx: Transaction, following: Position) -> None:

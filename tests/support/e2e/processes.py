@@ -319,7 +319,7 @@ async def simulator_process(
         combined = Process("stand", command_line, folder / "stand.log", environ, alone=bool(variables))
         processes = dict.fromkeys(SYSTEMS, combined)
     unique = list({id(process): process for process in processes.values()}.values())
-    async with aiohttp.ClientSession(timeout=aiohttp.ClientTimeout(sock_read=60)) as session:
+    async with _session(aiohttp.ClientTimeout(sock_read=60)) as session:
         systems = Systems(config, urls, console, processes, session)
         try:
             for process in unique:
@@ -491,7 +491,7 @@ async def medmost(
     process = Process(
         name, ["medmost.cli.main", "run"], systems.folder.parent / f"{name}.log", process_environ
     )
-    async with aiohttp.ClientSession(timeout=aiohttp.ClientTimeout(total=30)) as session:
+    async with _session(aiohttp.ClientTimeout(total=30)) as session:
         service = MedmostService(process, systems.console, session)
         try:
             await process.start()
@@ -500,3 +500,8 @@ async def medmost(
         finally:
             if process.running:
                 await process.stop()
+
+
+def _session(timeout: aiohttp.ClientTimeout) -> aiohttp.ClientSession:
+    """Return a session that drops idle connections before the servers do, after five seconds."""
+    return aiohttp.ClientSession(timeout=timeout, connector=aiohttp.TCPConnector(keepalive_timeout=1))

@@ -19,7 +19,7 @@ domain_texts merge pairing unconfirmed_writes identity safety_stops history valu
 schedule evidence rollout double_entry bulkheads reassigned_pairs kinds typed paths mapping_row_paths
 stages waiting typos undo_snapshots contact_addresses restore_rules consent_rules xml_text
 consent_periods record_bounds error_messages reasons priorities marks rereads wrong_copies_in_trials
-throttle maintenance_seconds pass_costs routes replaced_versions skipped_values spare_capacity
+throttle maintenance_seconds pass_costs routes replaced_versions skipped_values spare_capacity slot_expiry
 """.split()
 SLOW_TESTS = """
 every_row_is_needed invariants_hold_in_every

@@ -19,6 +19,7 @@ from medmost.domain.identity import (
     person_of,
     same_holder,
     same_person,
+    same_person_by_identity,
 )
 from support.people import ALENA, ENP, OTHER_ENP, OTHER_SNILS, SNILS, THIRD_ENP, variant
 
@@ -361,3 +362,17 @@ def test_birth_date_mismatch_without_snils_is_suspect() -> None:
     stored = variant(snils=None)
     remote = variant(snils=None, birth_date="1985-03-16")
     assert may_be_different_patients(True, msgspec.structs.asdict(stored), msgspec.structs.asdict(remote))
+
+
+@pytest.mark.parametrize(
+    ("changes", "verdict"),
+    [
+        ({"last_name": "Зверева"}, ("same",)),
+        ({"snils": None}, ("ambiguous", "snils")),
+        ({"first_name": None}, ("ambiguous", "first_name")),
+        ({"sex": "male"}, ("ambiguous", "sex")),
+    ],
+)
+def test_unverified_number_needs_the_snils_birth_date_and_first_name(changes, verdict) -> None:
+    found = same_person_by_identity(ALENA, variant(**changes))
+    assert (found.answer, *found.reasons) == verdict

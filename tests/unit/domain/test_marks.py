@@ -9,7 +9,14 @@ from msgspec.structs import replace
 
 from medmost.domain import corrections, marks
 from medmost.domain.consent_dates import without_dates
-from medmost.domain.findings import Statement, compare, compare_wordings, digest, line_digests
+from medmost.domain.findings import (
+    Statement,
+    compare,
+    compare_wordings,
+    digest,
+    line_digests,
+    only_adds_details,
+)
 from medmost.domain.pairing import record_pending_write
 from medmost.domain.preparations import is_passive_immunization
 from medmost.domain.record import Change, Correction, Findings, Pair, Rejection, Shown, Side, SideState
@@ -258,3 +265,33 @@ def test_immunoglobulin_is_not_a_vaccine():
 
 def test_dates_are_removed_from_a_consent_text():
     assert without_dates("Согласие от 01.02.2026").split() == ["согласие", "от"]
+
+
+def test_note_that_is_now_hidden_is_no_change_of_the_findings():
+    shared, own = line_digests(["shared", "own"])
+    released = Statement(findings("a"), notes=(shared, own))
+    assert released.agrees_with(Statement(findings("a"), notes=(own,), hidden_notes=(shared,)))
+    assert not released.agrees_with(Statement(findings("a"), notes=(), hidden_notes=(shared,)))
+
+
+def test_only_a_specimens_note_with_a_text_is_found():
+    shown = f"{marks.SPECIMEN_NOTE}: гемолиз"
+    conclusion = f"Норма\n{shown}\n{marks.SPECIMEN_NOTE}: {marks.NOTE_NOT_SHOWN}"
+    assert marks.specimen_notes_in(result(conclusion=conclusion)) == {shown}
+    assert marks.specimen_notes_in(None) == set()
+
+
+@pytest.mark.parametrize(
+    ("reading", "only_adds"),
+    [
+        (
+            result(("Калий (ИСЭ)", "5"), conclusion=f"Норма\nНатощак\nПримечание: {marks.NOTE_NOT_SHOWN}"),
+            True,
+        ),
+        (result(("Натрий (ИСЭ)", "5"), conclusion="Норма"), False),
+        (result(("Калий", "5"), conclusion="Норма\nПовторить"), False),
+    ],
+)
+def test_reading_may_only_add_details_and_hide_notes(reading, only_adds):
+    statement = Statement(findings(), details=(" (ИСЭ)", "Натощак"))
+    assert only_adds_details(result(("Калий", "5"), conclusion="Норма"), reading, statement) is only_adds

@@ -677,3 +677,12 @@ def test_authoritative_side_receives_no_history_rows() -> None:
     pair = Pair(id=1, kind="thing", gosuslugi=live({"f": [first, second]}), emias=live({"f": [first]}))
     assert merge(pair, kind(Field(name="f", style=Style.GROW))).writes.keys() == {Side.EMIAS}
     assert merge(pair, kind(Field(name="f", style=Style.GROW), source=Side.EMIAS)).writes == {}
+
+
+@pytest.mark.parametrize(("changed_at", "written"), [(0, {}), (1.0, {Side.GOSUSLUGI: {"key": "k"}})])
+def test_another_doctor_causes_a_write_without_a_changed_field(changed_at: float, written: dict) -> None:
+    fields = {"key": "k"}
+    sides = {"emias": live(fields, fields), "gosuslugi": live(fields, fields)}
+    pair = Pair(id=1, kind="thing", doctor_changed_at=changed_at, **sides)
+    merged = merge(pair, kind(Field(name="key"), sole_writer_sides=(Side.GOSUSLUGI,)))
+    assert {side: plan.fields for side, plan in merged.writes.items()} == written

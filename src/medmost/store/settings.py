@@ -41,10 +41,12 @@ def set_rate_limited(tx: Transaction, system: str, until: float) -> None:
     set_setting(tx, f"rate_limited.{system}", str(until))
 
 
-def rate_limited_systems(tx: Transaction, now: float) -> set[str]:
-    """Return the systems for which any process reports a recent status 429."""
-    rows = tx.execute("SELECT name, value FROM setting WHERE name LIKE 'rate_limited.%'")
-    return {name.partition(".")[2] for name, until in rows if float(until) > now}
+def paused_and_rate_limited(tx: Transaction, now: float) -> tuple[set[str], set[str]]:
+    """Return the paused systems, and those for which any process reports a recent status 429."""
+    query = "SELECT name, value FROM setting WHERE name LIKE 'paused.%' OR name LIKE 'rate_limited.%'"
+    rows = [(*name.split(".", 1), value) for name, value in tx.execute(query)]
+    paused = {system for prefix, system, _ in rows if prefix == "paused"}
+    return paused, {system for prefix, system, until in rows if prefix != "paused" and float(until) > now}
 
 
 def check_key(tx: Transaction, cipher: Cipher) -> bool:

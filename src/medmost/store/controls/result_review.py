@@ -39,8 +39,7 @@ def position(tx: Transaction) -> Position | None:
 
 def count_reviewed(tx: Transaction, total: int) -> int | None:
     """Return how many of the `total` results are reviewed, or None if the review has finished."""
-    current = position(tx)
-    unread = _unread(tx)
+    current, unread = _progress(tx)
     if current is None and not unread:
         return None
     return max(0, (total if current is None else min(total, current.scanned)) - unread)
@@ -95,19 +94,24 @@ def _listed(tx: Transaction, ids: Iterable[int]) -> set[int]:
     return {id_ for (id_,) in query_in(tx, query, (), sorted(ids))}
 
 
-def _is_empty(tx: Transaction) -> bool:
-    return tx.execute("SELECT MIN(pair) FROM result_reread").fetchone()[0] is None
+def _progress(tx: Transaction) -> tuple[Position | None, int]:
+    """Return the position and the number of unread results in one statement, for every page's status."""
+    query = """SELECT MIN(pair), (SELECT value FROM setting WHERE name = ?),
+        (SELECT value FROM setting WHERE name = ?) FROM result_reread"""
+    first, stored, count = tx.execute(query, (SETTING, UNREAD_SETTING)).fetchone()
+    current = msgspec.json.decode(stored, type=Position) if stored else None
+    return current, 0 if first is None else max(1, int(count or 0))
 
 
 def _unread(tx: Transaction) -> int:
-    return 0 if _is_empty(tx) else max(1, int(settings.setting(tx, UNREAD_SETTING) or 0))
+    return _progress(tx)[1]
 
 
 def _save_unread(tx: Transaction, count: int) -> None:
-    if _is_empty(tx):
-        settings.delete(tx, UNREAD_SETTING)
-    else:
+    if _unread(tx):
         settings.set_setting(tx, UNREAD_SETTING, str(count))
+    else:
+        settings.delete(tx, UNREAD_SETTING)
 
 
 def _save(tx: Transaction, following: Position) -> None:

@@ -133,7 +133,7 @@ async def test_status_shows_the_rate_limit_that_another_process_met(tmp_path: Pa
         systems = (await current_status(env.app.engine)).systems
         assert [name for name, system in systems.items() if system.rate_limited] == ["emias"]
         later = env.app.context.clock.now() + 31
-        assert not await env.app.database.read(lambda tx: settings.rate_limited_systems(tx, later))
+        assert not await env.app.database.read(lambda tx: settings.paused_and_rate_limited(tx, later)[1])
 
 
 def with_ports(app: Any, *, numbers: int | None = None, console: int = 0) -> Any:

@@ -11,6 +11,7 @@ from medmost.domain.read_purposes import CITIZEN_REQUEST
 from medmost.domain.record import Doc, Fields, Observation, Side
 from medmost.domain.values.moscow_time import MOSCOW
 from medmost.store.channels import availability
+from medmost.store.records import pairs
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.inbound.ingest import ingest_mapped
@@ -32,9 +33,8 @@ class CitizenVisits:
         names = [str(schedule[f"doctor_{part}"] or "") for part in ("last_name", "first_name", "patronymic")]
         initials = " ".join(f"{name[0]}." for name in names[1:] if name)
         slot = availability.slot_at(tx, str(schedule["schedule_id"]), at)
-        slot_fields = (
-            {} if slot is None else self._context.load_pairs(tx, [slot])[slot].pair.emias.current or {}
-        )
+        rows = [] if slot is None else pairs.without_locks(tx, self._context.cipher, [slot])
+        slot_fields = (rows[0].pair.emias.current or {}) if rows else {}
         return {
             "policy_number": person["policy_number"],
             "organization_oid": schedule["organization_oid"],

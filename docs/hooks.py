@@ -5,8 +5,10 @@ The sidebar has the same sections as the console's help (`medmost.console.manual
 
 from __future__ import annotations
 
+import html
 import json
 import re
+from importlib.resources import files
 from pathlib import Path
 from typing import Any
 
@@ -14,6 +16,7 @@ from mkdocs.plugins import event_priority
 from mkdocs.structure.nav import Navigation
 
 from medmost.console import manual
+from medmost.i18n.names import Lang
 
 LANGUAGES: dict[Any, str] = {"ru": "Русский", "en": "English"}
 SEARCH_WORKER = re.compile(r'"search": "([^"]*assets/javascripts/workers/)(search\.[^"]+)"')
@@ -45,7 +48,7 @@ def on_nav(nav: Navigation, **_: Any) -> None:
             section.parent = None
 
 
-def _language(path: str) -> str:
+def _language(path: str) -> Lang:
     return "ru" if path.startswith("ru/") else "en"
 
 
@@ -76,8 +79,20 @@ def on_post_page(output: str, page: Any, **_: Any) -> str:
     output, workers = SEARCH_WORKER.subn(r'"search": "\1stemming.js?\2"', output)
     if (bases, workers) != (1, 1):
         raise RuntimeError("The theme's script configuration has changed. Update docs/hooks.py.")
+    output = output.replace("</body>", f"{_moved_sections_script(page.url)}</body>")
     # The theme would request a sitemap under each of these links.
     return re.sub(r'<link rel="alternate"[^>]*>', "", output)
+
+
+def _moved_sections_script(url: str) -> str:
+    """Return the script that redirects links to the page's former sections, or nothing if it has none."""
+    folder, _, name = url.removesuffix(".html").rpartition("/")
+    moved = manual.moved_sections(name, _language(url)) if folder in LANGUAGES else {}
+    if not moved:
+        return ""
+    addresses = json.dumps({old: new.replace("#", ".html#") for old, new in moved.items()})
+    script = files("medmost.web").joinpath("static", "moved-sections.js").read_text("utf-8")
+    return f'<script data-addresses="{html.escape(addresses)}">{script}</script>'
 
 
 @event_priority(-100)  # after the search plugin has written its index

@@ -33,6 +33,7 @@ def _render_help(request: WebRequest, name: str, query: str = "") -> Response[st
         text=text,
         sections=manual.contents(lang),
         current_page=name,
+        moved_sections={old: f"/help/{new}" for old, new in manual.moved_sections(name, lang).items()},
         title=dict(manual.titles(lang))[name],
         search_text=query,
         results=manual.search(query, lang) if query else [],

@@ -239,3 +239,44 @@ def test_waiting_requests_do_not_hide_a_slow_key() -> None:
     for _ in range(2):
         bulkheads.restart_request("result", 0.0, NOT_STARTED, 0.0)
     assert bulkheads.is_slow("result", 2.0)
+
+
+def test_lone_kind_uses_every_slot_if_no_other_is_expected() -> None:
+    bulkheads = Bulkheads(32)
+    bulkheads.expects_new_keys = False
+    assert bulkheads.snapshot().limit("slot", 0, 0.0) == 32
+    assert bulkheads.limit("slot", 1, 0.0) == 6
+    assert fill(bulkheads, "slot", 0, 0.0) == 32
+    assert bulkheads.limit("slot", 0, 2 * SLOW_RESPONSE_SECONDS) == 6
+
+
+def test_lone_kind_leaves_the_reserve_while_the_system_is_throttled() -> None:
+    bulkheads = Bulkheads(32)
+    bulkheads.expects_new_keys = False
+    bulkheads.start_request("slot", 0.0)
+    bulkheads.restart_request("slot", 0.0, NOT_STARTED, 0.0)
+    assert bulkheads.limit("slot", 0, 0.0) == 26
+
+
+async def test_command_with_one_kind_uses_every_connection_and_restores_the_reserve(tmp_path: Path) -> None:
+    async with memory_env(tmp_path, connections=dict.fromkeys(Side, 10)) as env:
+        policies(env, 12)
+        await env.engine.poll_once()
+        original_write = env.gosuslugi.write
+        all_connections = asyncio.Event()
+        started = 0
+
+        async def wait_for_the_others(write: Write) -> Any:
+            nonlocal started
+            started += 1
+            if started == 10:
+                all_connections.set()
+            await all_connections.wait()
+            return await original_write(write)
+
+        env.gosuslugi.write = wait_for_the_others  # type: ignore[method-assign]  # same signature
+        deliverer = env.engine.deliverers[Side.GOSUSLUGI]
+        async with asyncio.timeout(30):
+            await deliverer.run_until_idle(0)
+        assert len(env.gosuslugi.refs("policy")) == 12
+        assert deliverer._slots._bulkheads.limit("visit", 0, env.context.clock.now()) == 2

@@ -36,6 +36,8 @@ class Bulkheads:
 
     While the system is throttled, calls are scarcer than slots, and small shares would mean small batches.
     Every key that is not slow may then use four fifths, and history claims them for one kind at a time.
+
+    If `expects_new_keys` is false, a key that is alone needs to reserve nothing, and uses every slot.
     """
 
     def __init__(self, slot_count: int) -> None:
@@ -47,6 +49,7 @@ class Bulkheads:
         self._idle_since: dict[Hashable, float] = {}  # key -> time it became idle, oldest first
         self._waiting_count = 0  # requests that are waiting for the rate limit
         self._throttled_at = -math.inf  # the end of the last such wait
+        self.expects_new_keys = True
 
     def snapshot(self) -> Bulkheads:
         """Return a copy of the current state for use in another thread."""
@@ -56,6 +59,7 @@ class Bulkheads:
         copy._idle_since = dict(self._idle_since)
         copy._waiting_count = self._waiting_count
         copy._throttled_at = self._throttled_at
+        copy.expects_new_keys = self.expects_new_keys
         return copy
 
     def limit(self, key: Hashable, other_key_count: int, now: float) -> int:
@@ -65,6 +69,8 @@ class Bulkheads:
             return self.base_limit
         if self.is_throttled(now):
             return self.max_limit
+        if not (other_key_count or self.expects_new_keys):
+            return self.slot_count
         fair_share = max(self.base_limit, (self.slot_count - self.base_limit) // (other_key_count + 1))
         return min(fair_share, self._limits.get(key, self.base_limit))
 

@@ -86,6 +86,7 @@ class Deliverer:
         self._last_commit_seconds = 0.0
         self._written: set[int] | None = None  # the pairs written since a one-time run first became idle
         self._draining = False
+        self._is_one_time_run = False
         self._task_error: BaseException | None = None
         self._taken: list[int] = []  # the pairs that the current claim has selected
         self._single_claims = 0  # the number of claims that take one delivery each, to find a failing one
@@ -302,6 +303,9 @@ class Deliverer:
             self._slots.turns.update([*obsolete, *self._taken], claimed.turns)
             if claimed.lane is not None:
                 self._rotation.record(claimed.lane, claimed.due_lanes)
+                # Unlike a service, a command gets no new work from webhooks or citizens.
+                is_only_kind = len({lane.kind for lane in claimed.due_lanes}) == 1
+                self._slots.expect_new_kinds(not (self._is_one_time_run and is_only_kind))
             if started and self._feed_running:
                 self.wakeup.notify(self.topic)  # the relay must publish them
             # A turn that produced no request leaves its slot free for the next one.
@@ -416,6 +420,7 @@ class Deliverer:
         written: set[int] = set()
         written_count = -1
         deadline = 0.0
+        self._is_one_time_run = True
         try:
             while True:
                 if await self._run_once():
@@ -430,3 +435,5 @@ class Deliverer:
                 await asyncio.sleep(max(0.01, min(next_due_at - self.context.clock.now(), 1.0)))
         finally:
             self._written = None
+            self._is_one_time_run = False
+            self._slots.expect_new_kinds(True)

@@ -5,6 +5,7 @@ Users and monitoring systems call `status` most often, so it is handled before t
 
 from __future__ import annotations
 
+import atexit
 import gc
 import os
 import sys
@@ -15,6 +16,7 @@ from medmost.terminal.encoding import configure_output_encoding
 def main() -> None:
     """Run the `medmost` command."""
     gc.set_threshold(100_000, 10, 20)  # imports create many objects but little garbage
+    atexit.register(gc.freeze)  # otherwise, the interpreter's last collections visit every object
     configure_output_encoding()
     if os.getpid() == 1:
         _exit_on_sigterm()

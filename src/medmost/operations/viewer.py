@@ -1,6 +1,6 @@
 """The user who receives an operation's response, and the records whose values the response contains.
 
-Code that puts a record's values into a response calls `disclose`. `dispatch.run` journals these views before
+Code that puts a record's values into a response calls `disclose`. `handlers.run` journals these views before
 it returns the response, so pages, the API, exports and commands are all covered.
 """
 

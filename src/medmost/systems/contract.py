@@ -14,7 +14,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequenc
 from contextlib import AbstractContextManager
 from contextvars import ContextVar
 from datetime import datetime
-from typing import Any, Protocol, runtime_checkable
+from typing import Any, Protocol, cast, runtime_checkable
 
 import msgspec
 
@@ -208,7 +208,9 @@ class ReservesSlots(Protocol):
 
 def batch_size_of(system: object, kind: str, op: str) -> int:
     """Return how many concurrent writes (`create` or `put`) a system or channel now sends in one request."""
-    return system.max_batched_writes(kind, op) if isinstance(system, BatchesWrites) else 1
+    # This runs for every write, and `isinstance` with a protocol is slow in Python 3.11.
+    is_batching = hasattr(system, "max_batched_writes")
+    return cast("BatchesWrites", system).max_batched_writes(kind, op) if is_batching else 1
 
 
 async def complete_record(system: System, observation: Observation) -> Observation | None:

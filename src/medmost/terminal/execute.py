@@ -67,7 +67,7 @@ def perform(
                 return outcome
             import asyncio  # slow to import and needed only for local execution
 
-            return asyncio.run(_perform_locally(config, request.operation, args, progress))
+            return asyncio.run(_perform_locally(config, type(request), args, progress))
     except MedmostError as error:
         raise exit_for_error(error) from error
     finally:
@@ -186,15 +186,16 @@ def exit_for_error(error: MedmostError) -> typer.Exit:
 
 
 async def _perform_locally(
-    config: Config, operation: str, args: dict[str, Any], progress: Progress
+    config: Config, request_type: type[Request[Any]], args: dict[str, Any], progress: Progress
 ) -> tuple[int, Any]:
     """Execute an operation in this process. Used if no other process holds the state."""
     from medmost.bootstrap import open_app
-    from medmost.dispatch import operate
+    from medmost.handlers import run_command
     from medmost.logging import configure
     from medmost.store.history.journal import CLI_UID
 
     configure(json=False)
-    async with open_app(config, changing_channels=operation in PREPARES_CHANNELS, for_command=True) as app:
+    changing_channels = request_type.operation in PREPARES_CHANNELS
+    async with open_app(config, changing_channels=changing_channels, for_command=True) as app:
         CLI_UID.set(os.getuid())
-        return await operate(app, operation, args, progress)
+        return await run_command(app, request_type, args, progress)

@@ -49,12 +49,14 @@ async def systems(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Sys
         yield simulator
 
 
-async def run_status(systems: Systems, module: str = "medmost.cli.start") -> tuple[dict[str, Any], set[str]]:
+async def run_status(
+    systems: Systems, module: str = "medmost.cli.start", names: tuple[str, ...] = FORBIDDEN_MODULES
+) -> tuple[dict[str, Any], set[str]]:
     """Run `status` through the entry point in `module`.
 
-    Return the result without its volatile fields, and the expensive modules that were imported.
+    Return the result without its volatile fields, and the modules in `names` that were imported.
     """
-    code = SCRIPT.format(module=module, names=FORBIDDEN_MODULES)
+    code = SCRIPT.format(module=module, names=names)
     environ = {**os.environ, **systems.environ, "MEDMOST_CONFIG": str(systems.folder)}
     process = await asyncio.create_subprocess_exec(
         sys.executable, "-c", code, "status", "--json", env=environ, stdout=-1, stderr=-1
@@ -76,6 +78,13 @@ async def test_status_from_running_process_imports_no_heavy_modules(systems: Sys
         assert result["kinds"]["policy"]["pairs"] > 0
         assert not loaded
         assert result.keys() == (await run_status(systems, "medmost.cli.main"))[0].keys()
+
+
+async def test_command_without_a_service_imports_only_its_own_operations(systems: Systems) -> None:
+    own = "medmost.features.status.service"
+    _, loaded = await run_status(systems, names=(own, "medmost.features.migration.service"))
+    assert own in loaded
+    assert "medmost.features.migration.service" not in loaded
 
 
 async def test_service_starts_while_a_command_holds_the_database(systems: Systems) -> None:

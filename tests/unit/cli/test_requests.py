@@ -10,6 +10,7 @@ import pytest
 from medmost.dispatch import OPERATIONS, REQUESTS
 from medmost.domain.errors import Fatal
 from medmost.features.conflicts.schemas import ResolveConflict
+from medmost.handlers import _handler_of
 from medmost.operations.base import Request, WriteOperation, decode
 from medmost.operations.rights import Right
 
@@ -31,6 +32,7 @@ def test_request_declares_its_permission_summary_and_result_type(request_: type[
     assert request_.__doc__, "the docstring is required as the route's summary"
     (result_type,) = request_.__orig_bases__[-1].__args__
     handler = OPERATIONS[request_]
+    assert _handler_of(request_) is handler
     assert get_type_hints(handler)["return"] == result_type
     expected_name = re.sub(r"(?<!^)(?=[A-Z])", "_", request_.__name__).lower()
     assert handler.__name__ == expected_name, (

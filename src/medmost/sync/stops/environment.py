@@ -9,6 +9,7 @@ until an operator reviews it. A check that cannot run because of an outage has n
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Mapping
 
 import msgspec
@@ -76,9 +77,8 @@ class EnvironmentGuard:
         before any data is sent to it.
         """
         if self._environment == safety_stops.STAND:
-            for system in self.systems.values():
-                if system.health().last_ok is None:
-                    await system.probe()
+            unknown = [system for system in self.systems.values() if system.health().last_ok is None]
+            await asyncio.gather(*(system.probe() for system in unknown))
         healths = {side: self.systems[side].health() for side in BOTH}
         reported = {
             side.value: health.environment for side, health in healths.items() if health.last_ok is not None

@@ -1,0 +1,80 @@
+"""Discovery and execution of the function that handles a request."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Iterator
+from functools import cache
+from importlib import import_module
+from inspect import iscoroutinefunction, signature
+from types import ModuleType
+from typing import Any, get_type_hints
+
+import msgspec
+
+from medmost import features
+from medmost.app import App
+from medmost.operations.base import Request, ResponseT, WriteOperation, decode
+from medmost.operations.discovery import modules_of
+from medmost.operations.progress import Progress, no_progress
+from medmost.operations.viewer import VIEWER, Viewer, viewed_by
+from medmost.store.database import Reader, reading_on
+from medmost.store.history import record_views
+from medmost.systems.http.repeats import without_repeats
+
+Handler = Callable[..., Awaitable[Any]]
+
+
+def _operations_of(module: ModuleType) -> Iterator[tuple[type[Request[Any]], Handler]]:
+    """Yield (request type, handler) for each public coroutine whose second parameter is a `Request`."""
+    for name, function in vars(module).items():
+        if iscoroutinefunction(function) and function.__module__ == module.__name__ and name[0] != "_":
+            request = (*get_type_hints(function).values(), None)[1]
+            if isinstance(request, type) and issubclass(request, Request):
+                yield request, function
+
+
+@cache
+def handlers_in(package: ModuleType) -> dict[type[Request[Any]], Handler]:
+    """Import the services in a package, and return their handlers by request type."""
+    return dict(item for module in modules_of(package, r"(.+_)?service") for item in _operations_of(module))
+
+
+def _handler_of(request: type[Request[Any]]) -> Handler:
+    """Search the request's own package first, so that a command need not import the other features."""
+    package = import_module(request.__module__.rpartition(".")[0])
+    return handlers_in(package).get(request) or handlers_in(features)[request]
+
+
+async def run(app: App, request: Request[ResponseT], progress: Progress = no_progress) -> ResponseT:
+    """Run the handler of a request and return its response."""
+    handler = _handler_of(type(request))
+    reports_progress = "progress" in signature(handler).parameters
+    with reading_on(Reader.OPERATIONS):  # however slow its reads are, polling does not wait for them
+        response: ResponseT
+        if reports_progress:
+            response = await handler(app, request, progress)
+        else:
+            with without_repeats():  # a user is waiting for it
+                response = await handler(app, request)
+        if (viewer := VIEWER.get()) is not None and viewer.views:
+            await _journal_views(app, viewer)
+    return response
+
+
+async def _journal_views(app: App, viewer: Viewer) -> None:
+    """Journal the views that are new. Reloading a page does not wait for the database's writer."""
+    now = app.context.clock.now
+    if await app.database.read(lambda tx: record_views.new_entries(tx, viewer.name, viewer.views, now())):
+        await app.database.write(
+            lambda tx: record_views.append(tx, app.context.writer, viewer.name, viewer.views, now())
+        )
+
+
+async def run_command(
+    app: App, request_type: type[Request[Any]], args: dict[str, Any], progress: Progress = no_progress
+) -> tuple[int, Any]:
+    """Run a command's request. Return the exit code, and the response as JSON-compatible data."""
+    request = decode(request_type, args)
+    with viewed_by(Viewer(request.actor if isinstance(request, WriteOperation) else "operator")):
+        response = await run(app, request, progress)
+    return request.exit_code(response), msgspec.to_builtins(response)

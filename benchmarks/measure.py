@@ -5,6 +5,7 @@ Implementations are compared by running them alternately in one process and taki
 
 from __future__ import annotations
 
+import argparse
 import os
 import re
 import resource
@@ -178,3 +179,14 @@ def machine() -> dict[str, Any]:
         "cpu": model[1].strip() if model else "CPU",
         "load": round(os.getloadavg()[0], 1),
     }
+
+
+def add_beside_option(parser: argparse.ArgumentParser) -> None:
+    """Add `--beside`, the directory with another release's executables."""
+
+    def programs(text: str) -> Path:
+        if not Path(text, "medmost").exists():
+            raise argparse.ArgumentTypeError(f"{text} contains no medmost executable")
+        return Path(text).absolute()
+
+    parser.add_argument("--beside", type=programs, metavar="DIR", help="also measure the medmost in DIR")

@@ -15,8 +15,8 @@ from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 
 from benchmarks.__main__ import run
-from benchmarks.measure import Row, Size, Usage, machine
-from benchmarks.peers.__main__ import FOLDER, NUMBER, measure_copy, measure_unchanged
+from benchmarks.measure import Row, Size, Usage, add_beside_option, machine
+from benchmarks.peers.__main__ import BESIDE, FOLDER, NUMBER, measure_copy, measure_unchanged
 from benchmarks.peers.install import Peers
 from benchmarks.workers import WORKERS
 from medmost.bootstrap import tune_gc
@@ -65,7 +65,8 @@ GROWTH = {
 DATABASES = {"sqlite": "SQLite", "postgresql": "PostgreSQL"}
 PROGRAMS = {
     "medmost": "medmost, one call per record",
-    "medmost equal": "medmost, one call per record, `in_flight = 40`",
+    "medmost service": "medmost as a running service, one call per record",
+    "medmost equal": "The same with `in_flight = 40`",
     "medmost bulk": "medmost, bulk API (the default)",
     "bare calls": "HTTP calls only",
     "medmost sync": "`medmost sync`",
@@ -122,18 +123,20 @@ def _rows(*groups: str) -> list[Row]:
     return [row for group in groups for row in run(group, Size())]
 
 
-def _peers() -> Peers:
-    peers = Peers(FOLDER)
-    peers.install()
-    return peers
+def copy_table(args: argparse.Namespace) -> Table:
+    """Measure the copy. Another release's result is printed, but not published."""
+    results = measure_copy(Peers(FOLDER), COPIED, args.rounds, latency_ms=LATENCY_MS, beside=args.beside)
+    for name, usage in results.items():
+        print(f"{name}: {usage.seconds / results['bare calls'].seconds:.2f} times the bare calls")
+    return peers_table({name: usage for name, usage in results.items() if name != BESIDE})
 
 
-TABLES: Mapping[str, Callable[[int], Table]] = {
-    "copy": lambda rounds: peers_table(measure_copy(_peers(), COPIED, rounds, latency_ms=LATENCY_MS)),
-    "unchanged": lambda _: peers_table(measure_unchanged(_peers(), NUMBER)),
+TABLES: Mapping[str, Callable[[argparse.Namespace], Table]] = {
+    "copy": copy_table,
+    "unchanged": lambda _: peers_table(measure_unchanged(Peers(FOLDER), NUMBER)),
     "workers": lambda _: workers_table(_rows("workers")),
     "own": lambda _: standalone_table(_rows("start", "absorb", "deliver", "booking", "document")),
-    "migration": lambda rounds: median_table(MIGRATION, _rows(*("create", "migrate") * rounds)),
+    "migration": lambda args: median_table(MIGRATION, _rows(*("create", "migrate") * args.rounds)),
     "patients": lambda _: median_table(PATIENTS, _rows("patients")),
     "growth": lambda _: growth_table(_rows("growth")),
 }
@@ -148,6 +151,7 @@ def main() -> None:
     parser.add_argument("--only", nargs="+", choices=[*TABLES, *GROUPS], help="update only these tables")
     parser.add_argument("--minutes", type=float, default=math.inf, help="start no table after this time")
     parser.add_argument("--rounds", type=int, default=1, help=f"the runs for {' and '.join(REPEATED)}")
+    add_beside_option(parser)
     args = parser.parse_args()
     configure(json=False)  # as in the commands, because an unconfigured logger is slower
     tune_gc()
@@ -156,7 +160,7 @@ def main() -> None:
         if time.monotonic() > deadline:
             print(f"skipped {name}: the time limit has passed", file=sys.stderr)
             continue
-        table = TABLES[name](args.rounds)
+        table = TABLES[name](args)
         write_table(name, table, caption(args.rounds if name in REPEATED else None))
 
 

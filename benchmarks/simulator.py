@@ -126,9 +126,8 @@ class RawClient:
             if token is None and len(docs) < PAGE[self.side]:
                 return
 
-    async def add_latency(self, milliseconds: int) -> None:
-        """Make the system delay its responses to every client."""
-        rules = [{"effect": "latency", "ms": milliseconds}]
+    async def set_faults(self, *rules: dict[str, Any]) -> None:
+        """Replace the system's fault rules, which apply to every client."""
         async with self.session.put("/stand/faults", json={"rules": rules}) as response:
             response.raise_for_status()
 

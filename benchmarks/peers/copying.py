@@ -6,7 +6,6 @@ import asyncio
 import math
 import shlex
 import subprocess
-import sys
 import tempfile
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import AsyncExitStack, asynccontextmanager
@@ -18,11 +17,16 @@ from typing import Any
 
 import orjson
 import yaml
+from tools.ports import free_port
 
+from benchmarks.city.installation import cpu_seconds
+from benchmarks.measure import PROGRAMS as OWN_PROGRAMS
 from benchmarks.measure import Stopwatch, Usage
 from benchmarks.peers.install import Peers
-from benchmarks.simulator import RawClient, Simulator, bare, run_simulator
+from benchmarks.simulator import START_SECONDS, RawClient, Simulator, bare, run_simulator
 from medmost.domain.record import Side
+from medmost.operations.progress import no_progress
+from medmost.terminal.control_client import send_to_server
 
 JOBS = Path(__file__).parent / "jobs"
 AT_EMIAS = "/api/v1/slots"
@@ -32,7 +36,14 @@ SYSTEM_FILE = "systems/gosuslugi.yaml"
 IN_FLIGHT = 32
 """The number of concurrent requests that every program may send, which is medmost's default."""
 EQUAL_IN_FLIGHT = 40
-"""The setting with which medmost sends `IN_FLIGHT` writes, because it reserves a fifth for other work."""
+"""The setting with which the service sends `IN_FLIGHT` writes, because it reserves a fifth for other work."""
+SERVICE_SETTINGS: dict[str, dict[str, str]] = {
+    "medmost service": {},
+    "medmost equal": {"MEDMOST_SYSTEMS__GOSUSLUGI__IN_FLIGHT": str(EQUAL_IN_FLIGHT)},
+}
+"""The programs that are a running service, and their settings."""
+NO_WEBHOOKS = {"effect": "webhook-lost"}
+"""With webhooks, the service would start to copy while the slots are still being created."""
 TIMEOUT_SECONDS = 600.0
 """The time after which a program is considered to hang."""
 
@@ -41,7 +52,8 @@ TIMEOUT_SECONDS = 600.0
 class CopyEnv:
     """Two synchronized systems, plus new slots that exist only in EMIAS.
 
-    `job` contains the URLs and headers that a program needs to copy the slots.
+    `job` contains the URLs and headers that a program needs to copy the slots. `programs` is the directory
+    of medmost's executables, and `service` is its process if it is already running.
     """
 
     stand: Simulator
@@ -49,6 +61,11 @@ class CopyEnv:
     clients: dict[Side, RawClient]
     number: int
     job: dict[str, Any]
+    programs: Path
+    service: subprocess.Popen[bytes] | None
+
+    def service_cpu_seconds(self) -> float:
+        return cpu_seconds(self.service.pid) if self.service else 0.0
 
     @property
     def job_file(self) -> Path:
@@ -61,14 +78,17 @@ Program = Callable[[CopyEnv, Peers], Awaitable[None]]
 
 
 @asynccontextmanager
-async def copy_env(number: int, latency_ms: int = 0) -> AsyncIterator[CopyEnv]:
+async def copy_env(
+    number: int, latency_ms: int = 0, programs: Path = OWN_PROGRAMS, settings: dict[str, str] | None = None
+) -> AsyncIterator[CopyEnv]:
     """Start both systems, synchronize them with medmost, and then create `number` slots in EMIAS.
 
-    From then on, both systems delay each response by `latency_ms`.
+    From then on, both systems delay each response by `latency_ms`. With `settings`, a service is running.
     """
+    console_url = f"http://127.0.0.1:{free_port()}"
     with (
         tempfile.TemporaryDirectory(prefix="medmost-peers-") as folder,
-        run_simulator(Path(folder)) as simulator,
+        run_simulator(Path(folder), 12, "--console-url", console_url) as simulator,
     ):
         async with AsyncExitStack() as stack:
             config = simulator.config()
@@ -77,11 +97,42 @@ async def copy_env(number: int, latency_ms: int = 0) -> AsyncIterator[CopyEnv]:
                 for side in Side
             }
             _disable_bulk_api(Path(folder))
-            run_medmost(simulator, "sync")
+            for client in clients.values():
+                await client.set_faults(NO_WEBHOOKS)
+            run_medmost(simulator, "sync", programs=programs)
+            service = None
+            if settings is not None:
+                service = await stack.enter_async_context(_serving(simulator, programs, settings))
             job = await _create_slots(clients, number) | {"in_flight": IN_FLIGHT}
             for client in clients.values() if latency_ms else ():
-                await client.add_latency(latency_ms)
-            yield CopyEnv(simulator, Path(folder), clients, number, job)
+                await client.set_faults(NO_WEBHOOKS, {"effect": "latency", "ms": latency_ms})
+            yield CopyEnv(simulator, Path(folder), clients, number, job, programs, service)
+
+
+@asynccontextmanager
+async def _serving(
+    simulator: Simulator, programs: Path, settings: dict[str, str]
+) -> AsyncIterator[subprocess.Popen[bytes]]:
+    """Run a service that polls only on request, so that a copy has a known start."""
+    quiet = {"MEDMOST_POLL__MIN": "3600", "MEDMOST_POLL__MAX": "3600", "MEDMOST_AUDIT__AT": ""}
+    process = subprocess.Popen(  # noqa: ASYNC220  # does not wait
+        [programs / "medmost", "run"], env=simulator.environ(**quiet, **settings), stderr=subprocess.DEVNULL
+    )
+    try:
+        async with asyncio.timeout(START_SECONDS):
+            while not await _sync_in_service(simulator):
+                if process.poll() is not None:
+                    raise RuntimeError(f"medmost run: exit {process.returncode}")
+                await asyncio.sleep(0.1)
+        yield process
+    finally:
+        process.terminate()
+        await asyncio.to_thread(process.wait)
+
+
+async def _sync_in_service(simulator: Simulator, **arguments: str) -> bool:
+    """Make the service poll, and wait until it is idle. Return False if it is not listening."""
+    return bool(await asyncio.to_thread(send_to_server, simulator.folder, "sync", arguments, no_progress))
 
 
 def _disable_bulk_api(folder: Path) -> None:
@@ -98,9 +149,11 @@ async def measure(program: Program, setup: CopyEnv, peers: Peers) -> Usage:
     """
     slots = await _count(setup.clients[Side.GOSUSLUGI])
     calls = await count_calls(setup)
+    service_cpu_seconds = setup.service_cpu_seconds()
     stopwatch = Stopwatch()
     await program(setup, peers)
     usage = stopwatch.usage()
+    usage.cpu_seconds += setup.service_cpu_seconds() - service_cpu_seconds
     usage.calls = await count_calls(setup) - calls
     created = await _count(setup.clients[Side.GOSUSLUGI]) - slots
     if created != setup.number:
@@ -193,19 +246,18 @@ async def bare_calls(setup: CopyEnv, _: Peers) -> None:
 
 async def medmost(setup: CopyEnv, _: Peers) -> None:
     """Copy the slots with one request each, as the other programs do."""
-    run_medmost(setup.stand, "sync", "--kind", "slot")
+    run_medmost(setup.stand, "sync", "--kind", "slot", programs=setup.programs)
 
 
-async def medmost_equal(setup: CopyEnv, _: Peers) -> None:
-    """Do the same with as many concurrent writes as the other programs."""
-    settings = {"MEDMOST_SYSTEMS__GOSUSLUGI__IN_FLIGHT": str(EQUAL_IN_FLIGHT)}
-    run_medmost(setup.stand, "sync", "--kind", "slot", **settings)
+async def medmost_service(setup: CopyEnv, _: Peers) -> None:
+    """Do the same in the running service, from the start of its polling cycle."""
+    await _sync_in_service(setup.stand, kind="slot")
 
 
 async def medmost_bulk(setup: CopyEnv, _: Peers) -> None:
     """Copy the slots with the built-in system definition, which uses the bulk API."""
     (setup.folder / SYSTEM_FILE).unlink()
-    run_medmost(setup.stand, "sync", "--kind", "slot")
+    run_medmost(setup.stand, "sync", "--kind", "slot", programs=setup.programs)
 
 
 async def dlt(setup: CopyEnv, peers: Peers) -> None:
@@ -266,8 +318,10 @@ async def node_red(setup: CopyEnv, peers: Peers) -> None:
         await process.wait()
 
 
-def run_medmost(simulator: Simulator, *arguments: str, **settings: str) -> None:
-    command = [sys.executable, "-m", "medmost", *arguments]
+def run_medmost(
+    simulator: Simulator, *arguments: str, programs: Path = OWN_PROGRAMS, **settings: str
+) -> None:
+    command = [programs / "medmost", *arguments]
     environ = simulator.environ(PYTHONDONTWRITEBYTECODE="", **settings)
     result = subprocess.run(
         command, env=environ, capture_output=True, text=True, check=False, timeout=TIMEOUT_SECONDS
@@ -278,7 +332,8 @@ def run_medmost(simulator: Simulator, *arguments: str, **settings: str) -> None:
 
 PROGRAMS: dict[str, Program] = {
     "medmost": medmost,
-    "medmost equal": medmost_equal,
+    "medmost service": medmost_service,
+    "medmost equal": medmost_service,
     "medmost bulk": medmost_bulk,
     "dlt": dlt,
     "Singer SDK": singer,

@@ -6,6 +6,7 @@ import os
 import shutil
 import subprocess
 import sys
+from collections.abc import Iterable
 from pathlib import Path
 
 PYTHON = {
@@ -17,6 +18,14 @@ NODE = {
     "openfn": ("@openfn/runtime@1.9.5", "@openfn/language-http@7.2.10"),
     "node-red": ("node-red@4",),  # the latest version that supports Node.js 20
 }
+NEEDED = {
+    "dlt": ("dlt",),
+    "Singer SDK": ("singer",),
+    "OpenFn": ("openfn",),
+    "Node-RED": ("node-red",),
+    "unchanged": ("vdirsyncer", "rclone"),
+}
+"""The installations that each comparison needs, by its name in `--only`."""
 NO_TELEMETRY = {
     "RUNTIME__DLTHUB_TELEMETRY": "false",
     "DO_NOT_TRACK": "1",
@@ -33,25 +42,27 @@ class Peers:
         self.environ = {**os.environ, **NO_TELEMETRY}
         self.environ.pop("PYTHONDONTWRITEBYTECODE", None)  # users have cached bytecode after the first run
 
-    def install(self) -> None:
-        for name, packages in PYTHON.items():
+    def install(self, comparisons: Iterable[str]) -> None:
+        """Install the programs that these comparisons need."""
+        for name in (name for comparison in comparisons for name in NEEDED.get(comparison, ())):
             path = self.folder / name
-            if not (path / "ready").exists():
+            if name == "rclone":
+                self._install_rclone(path)
+            elif not (path / "ready").exists():
                 shutil.rmtree(path, ignore_errors=True)
-                self.run([sys.executable, "-m", "venv", str(path)])
-                self.run([str(path / "bin/pip"), "install", "--quiet", *packages])
+                (self._install_python if name in PYTHON else self._install_node)(path)
                 (path / "ready").touch()
-        for name, packages in NODE.items():
-            path = self.folder / name
-            if not (path / "ready").exists():
-                shutil.rmtree(path, ignore_errors=True)
-                path.mkdir(parents=True)
-                (path / "package.json").write_text('{"private": true}')
-                self.run(
-                    ["npm", "install", "--no-audit", "--no-fund", "--loglevel=error", *packages], cwd=path
-                )
-                (path / "ready").touch()
-        self._install_rclone(self.folder / "rclone")
+
+    def _install_python(self, path: Path) -> None:
+        self.run([sys.executable, "-m", "venv", str(path)])
+        self.run([str(path / "bin/pip"), "install", "--quiet", *PYTHON[path.name]])
+
+    def _install_node(self, path: Path) -> None:
+        path.mkdir(parents=True)
+        (path / "package.json").write_text('{"private": true}')
+        self.run(
+            ["npm", "install", "--no-audit", "--no-fund", "--loglevel=error", *NODE[path.name]], cwd=path
+        )
 
     def _install_rclone(self, path: Path) -> None:
         """Extract the Debian package, so that rclone need not be installed system-wide."""

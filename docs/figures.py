@@ -99,30 +99,31 @@ RATE_LIMIT_ROWS = {
         "Наибольшее число вызовов за 60 секунд, включая чтение до и после записи",
     ),
 }
-BOOKING_HEADER = (
-    MEASUREMENT,
-    ("Arriving at Moscow's peak rate", "Поток как в час пик в Москве"),
-    ("32 citizens at a time", "32 гражданина одновременно"),
+BOOKING_RATE = (
+    (
+        "Moscow needs about 17 bookings a second. Two workers, which share {cores} cores with PostgreSQL, "
+        "confirm {per_second} a second, with {requests} requests per booking and {schedules} schedules."
+    ),
+    (
+        "Москве нужно около 17 записей к врачу в секунду. Два процесса на одной машине с PostgreSQL "
+        "(ядер: {cores}) подтверждают {per_second} в секунду (запросов на запись: {requests}, "
+        "расписаний: {schedules})."
+    ),
 )
 BOOKING_ROWS = {
-    "per_second": ("Confirmed bookings per second", "Подтверждено записей в секунду"),
-    "confirmed": ("Confirmed bookings", "Подтверждено записей"),
-    "failed": ("Rejected or timed out", "Отказов и тайм-аутов"),
-    "median_seconds": ("All three requests: median, s", "Все три запроса: медиана, с"),
-    "p95_seconds": ("All three requests: 95th percentile, s", "Все три запроса: 95-й процентиль, с"),
-    "cpu_ms_per_booking": (
-        "CPU time of medmost per attempt, ms",
-        "Процессорное время medmost на попытку, мс",
-    ),
+    "per_core": ("Bookings per second and busy core", "Записей в секунду на занятое ядро"),
+    "cpu_ms_per_booking": ("CPU time of medmost per booking, ms", "Процессорное время medmost на запись, мс"),
     "database_cpu_ms_per_booking": (
-        "CPU time of PostgreSQL per attempt, ms",
-        "Процессорное время PostgreSQL на попытку, мс",
+        "CPU time of PostgreSQL per booking, ms",
+        "Процессорное время PostgreSQL на запись, мс",
     ),
-    "lock_wait_ms_per_booking": (
-        "Wait for the global lock per attempt, ms",
-        "Ожидание общей блокировки на попытку, мс",
-    ),
-    "lock_wait_percent": ("The same, % of each worker's time", "То же, % времени каждого процесса"),
+}
+RUSH_ROWS = {
+    "multiple": ("Arrivals, relative to the capacity", "Поток относительно пропускной способности"),
+    "per_second": ("Confirmed bookings per second", "Подтверждено записей в секунду"),
+    "percent_of_arrivals": ("Confirmed, % of arrivals", "Подтверждено, % обратившихся"),
+    "rejected_at_first_step": ("Rejected at the first step", "Отказов на первом шаге"),
+    "rejected_later": ("Rejected later", "Отказов на следующих шагах"),
 }
 SETTINGS_ROWS: dict[tuple[str, str], dict[str, float]] = {
     ("Defaults, four workers", "По умолчанию, четыре процесса"): {},
@@ -136,16 +137,17 @@ SETTINGS_ROWS: dict[tuple[str, str], dict[str, float]] = {
 """The assumptions of deploy/sizing.py that correspond to the settings in city.md."""
 HEADLINE = (
     (
-        "A generated city of {people} people ({pairs} record pairs) migrates in {minutes} minutes on "
-        "PostgreSQL, if the systems impose no rate limit. For Moscow's 13 million people, the estimate is "
-        "{hours} hours and {terabytes} TB with the default settings. [Running a city](docs/en/city.md) "
-        "shows how to reduce both."
+        "A generated city of {people} people, with {pairs} record pairs per person, migrates in {minutes} "
+        "minutes on PostgreSQL, if the systems impose no rate limit. The estimate for Moscow's 13 million "
+        "people assumes three years of history, or {moscow_pairs} pairs per person. It is {hours} hours and "
+        "{terabytes} TB with the default settings, and [tuning](docs/en/city.md#settings) reduces both."
     ),
     (
-        "Миграция сгенерированного города на {people} жителей (пар записей: {pairs}) занимает в PostgreSQL "
-        "{minutes} мин, если системы не ограничивают число запросов. Для Москвы с 13 миллионами жителей "
-        "расчёт даёт {hours} ч и {terabytes} ТБ при настройках по умолчанию. Как сократить время и объём, "
-        "описано в разделе [«Работа в масштабе города»](docs/ru/city.md)."
+        "Миграция сгенерированного города на {people} жителей (пар записей на человека: {pairs}) занимает в "
+        "PostgreSQL {minutes} мин, если системы не ограничивают число запросов. Расчёт для Москвы с "
+        "13 миллионами жителей исходит из истории за три года (пар на человека: {moscow_pairs}). Он даёт "
+        "{hours} ч и {terabytes} ТБ при настройках по умолчанию, а [настройка](docs/ru/city.md#настройки) "
+        "сокращает и время, и объём."
     ),
 )
 
@@ -157,7 +159,8 @@ def headline(lang: str) -> str:
     seconds = sum(results[step]["seconds"] for step in ("policies", "link_import", "migration"))
     values = {
         "people": results["policies"]["records"],
-        "pairs": results["migration"]["pairs"],
+        "pairs": round(results["migration"]["pairs"] / results["policies"]["records"]),
+        "moscow_pairs": round(moscow["pairs, millions"] * 1e6 / MOSCOW),
         "minutes": round(seconds / 60),
         "hours": moscow[MIGRATION_HOURS],
         "terabytes": round(moscow[DATABASE_GB] / 1000, 1),
@@ -196,18 +199,34 @@ def rate_limit(lang: str) -> str:
     return _city_table(RATE_LIMIT_ROWS, lang)
 
 
-def bookings(lang: str) -> str:
+def booking_rate(lang: str) -> str:
+    """Return the measured capacity beside Moscow's need."""
     results = _results("bookings")
-    rows = [
-        (_text(labels, lang), *(_number(results[phase][key], lang) for phase in ("peak", "maximum")))
-        for key, labels in BOOKING_ROWS.items()
+    values = {name: results["setup"][name] for name in ("cores", "requests", "schedules")}
+    numbers = {name: _number(value, lang) for name, value in values.items()}
+    per_second = format_decimal(round(results["maximum"]["per_second"], 1), locale=lang)
+    return _text(BOOKING_RATE, lang).format(per_second=per_second, **numbers)
+
+
+def bookings(lang: str) -> str:
+    """Return the capacity, the cost of a booking, and a column for each measured rush."""
+    results = _results("bookings")
+    costs = [
+        (_text(labels, lang), _number(results["maximum"][key], lang)) for key, labels in BOOKING_ROWS.items()
     ]
-    return f"{table([_text(labels, lang) for labels in BOOKING_HEADER], rows)}\n\n{_caption(results, lang)}"
+    blocks = [booking_rate(lang), table([_text(MEASUREMENT, lang), _text(RESULT, lang)], costs)]
+    if results["rush"]:
+        header, *rows = (
+            [_text(labels, lang), *(_number(rush[key], lang) for rush in results["rush"])]
+            for key, labels in RUSH_ROWS.items()
+        )
+        blocks.append(table(header, rows))
+    return "\n\n".join([*blocks, _caption(results, lang)])
 
 
 BLOCKS = {
     block.__name__: block
-    for block in (headline, sizing, detailed_sizing, settings, city, rate_limit, bookings)
+    for block in (headline, sizing, detailed_sizing, settings, city, rate_limit, booking_rate, bookings)
 }
 
 

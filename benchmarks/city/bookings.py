@@ -1,7 +1,7 @@
-"""Measure bookings through FER with two workers on PostgreSQL, and their waits for the global lock.
+"""Measure bookings through FER with two workers on PostgreSQL, in a city with Moscow's number of schedules.
 
-Usage: `python -m benchmarks.city.bookings --json deploy/bookings.json`. Citizens first arrive as fast as
-medmost serves them, and then at Moscow's peak rate. The benchmark starts its own PostgreSQL server.
+Citizens first arrive as fast as medmost serves them, which gives its capacity, and then at multiples of that
+rate. The benchmark starts its own PostgreSQL server. See docs/dev/benchmarks.md.
 """
 
 from __future__ import annotations
@@ -11,23 +11,26 @@ import asyncio
 import os
 import signal
 import statistics
+import sys
 import tempfile
 import time
 from collections.abc import AsyncIterator, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager
+from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
-from typing import Final
+from typing import Any, Final
 
 import aiohttp
 import orjson
 import psycopg
 
+from benchmarks.city.citizens import STEPS, Citizens, Outcome, hub_client
 from benchmarks.city.database import Server, postgresql
 from benchmarks.city.installation import Installation, cpu_seconds, installed
 from benchmarks.city.phases import Figures, is_ready, until
-from benchmarks.city.population import PER_PERSON, PERSONAL, Population, mappings
-from benchmarks.measure import machine
+from benchmarks.city.population import PER_PERSON, PERSONAL, SCHEDULES_PER_ORGANIZATION, Population, mappings
+from benchmarks.measure import PROGRAMS, add_beside_option, machine
 from benchmarks.service import today
 from medmost.domain.record import Fields, Side
 from medmost_stand.data.rejection import RequestRejected
@@ -40,6 +43,13 @@ CONCURRENT_CITIZENS: Final = 32
 LATENCY_SECONDS: Final = 0.2
 """The response time of every call to EMIAS."""
 MIN_BOOKINGS: Final = 10
+PEOPLE_PER_BOOKING: Final = 5
+"""The people for each booking of the first phase. The others book in the later phases."""
+SLOTS_PER_DOCTOR: Final = 24
+SPECIALITIES: Final = ("602", "3", "6", "603", "2")
+RAMP_UP_SHARE: Final = 0.4
+"""The part of a rush in which the queues fill. It is not measured."""
+LIST_REQUESTS: Final = {"clinics": "GetMOInfoExtended", "positions": "GetServicePostSpecsInfo"}
 WORKERS: Final = (("run",), ("worker", "--roles", "receive,deliver"))
 CHANNELS: Final = {
     f"SYSTEMS__GOSUSLUGI__CHANNELS__{kind}": "fer" for kind in ("ORGANIZATION", "SCHEDULE", "SLOT", "VISIT")
@@ -59,8 +69,42 @@ class BookingPopulation(Population):
         return fields | {"doctor_snils": snils(200_000_000 + number), "from_date": None, "to_date": None}
 
 
+@dataclass(frozen=True)
+class RushPopulation(BookingPopulation):
+    """A city with many schedules. Only the district internists whom its people visit have slots."""
+
+    schedules: int = 55_000
+
+    def count(self, kind: str) -> int:
+        if kind == "organization":
+            return self.schedules // SCHEDULES_PER_ORGANIZATION
+        return self.schedules if kind == "schedule" else super().count(kind)
+
+    def fields(self, kind: str, number: int) -> Fields:
+        fields = super().fields(kind, number)
+        if kind == "schedule":
+            position = number // self.count("organization")
+            return fields | {"speciality_code": SPECIALITIES[position % len(SPECIALITIES)]}
+        if kind == "slot":
+            doctor, position = divmod(number, SLOTS_PER_DOCTOR)
+            first_day = super().fields(kind, position)
+            return first_day | {"schedule_id": f"sch-{self._internist(doctor)}"}
+        if kind == "policy":
+            schedule = self._internist(number * PER_PERSON["slot"] // SLOTS_PER_DOCTOR)
+            return fields | {"clinic_oid": super().fields("schedule", schedule)["organization_oid"]}
+        return fields
+
+    def _internist(self, doctor: int) -> int:
+        """Return the schedule number of a district internist. Consecutive ones are in other clinics."""
+        position, clinic = divmod(doctor, self.count("organization"))
+        return position * len(SPECIALITIES) * self.count("organization") + clinic
+
+
 class Hub:
-    """The hub's side of the bookings. Citizens alternate between the workers, and each wants another slot."""
+    """A hub that sends only the three essential requests, and validates the responses as the real one does.
+
+    It is for scripts that need a small city. Citizens alternate between the workers.
+    """
 
     def __init__(self, population: Population, addresses: Sequence[str]) -> None:
         self._population = population
@@ -137,24 +181,31 @@ def counters(server: Server, pids: Sequence[int]) -> Figures:
     return {
         "cpu_ms": 1000 * sum(map(cpu_seconds, pids)),
         "database_cpu_ms": 1000 * server.cpu_seconds(),
+        "hub_and_emias_cpu_ms": 1000 * time.process_time(),
         "statements": server.statements(),
         "lock_wait_ms": server.global_lock_wait_ms(),
     }
 
 
-def summarize(outcomes: Sequence[float | None], seconds: float, used: Figures) -> Figures:
-    durations = sorted(duration for duration in outcomes if duration is not None)
-    if not durations:
-        raise RuntimeError("no booking was confirmed")
-    return {
+def _rounded(figures: Figures) -> Figures:
+    return {name: round(value, 4) for name, value in figures.items()}
+
+
+def summarize(outcomes: Sequence[Outcome], seconds: float) -> Figures:
+    """Return the figures of the sessions that ended within a period. Durations cover only bookings."""
+    durations = sorted(outcome.waited_seconds for outcome in outcomes if not outcome.rejected_at)
+    at_first_step = sum(outcome.rejected_at == STEPS[0] for outcome in outcomes)
+    figures: Figures = {
         "confirmed": len(durations),
         "failed": len(outcomes) - len(durations),
+        "rejected_at_first_step": at_first_step,
+        "rejected_later": len(outcomes) - len(durations) - at_first_step,
         "per_second": len(durations) / seconds,
-        "median_seconds": statistics.median(durations),
-        "p95_seconds": durations[len(durations) * 95 // 100],
-        # A process has one write connection, so it waits for the lock at most once at any time.
-        "lock_wait_percent": 100 * used["lock_wait_ms"] / 1000 / seconds / len(WORKERS),
-    } | {f"{name}_per_booking": total / len(outcomes) for name, total in used.items()}
+    }
+    if durations:
+        figures["median_seconds"] = statistics.median(durations)
+        figures["p95_seconds"] = durations[len(durations) * 95 // 100]
+    return figures
 
 
 def check_visits(city: Installation, confirmed_policies: Sequence[str]) -> None:
@@ -165,56 +216,192 @@ def check_visits(city: Installation, confirmed_policies: Sequence[str]) -> None:
         raise RuntimeError(f"EMIAS has {len(missing)} missing and {visits.duplicates()} duplicate visits")
 
 
-async def measure(folder: Path, server: Server, bookings: int) -> dict[str, Figures]:
-    population = BookingPopulation(2 * bookings + len(WORKERS), today())
-    results: dict[str, Figures] = {
-        "machine": machine(),
-        "setup": {"workers": len(WORKERS), "cores": os.cpu_count() or 0},
-    }
-    async with installed(folder, population, server.url) as city:
-        with city.configured(**CHANNELS):
-            await city.command("key", "people")
-            await city.command("sync")
-            with psycopg.connect(server.url, autocommit=True) as connection:
-                connection.execute("ANALYZE")  # autovacuum would do this within a minute
-            async with serving(city) as addresses:
-                emias = city.systems[Side.EMIAS]
-                emias.latency_seconds = LATENCY_SECONDS
-                emias.read_latency_seconds = LATENCY_SECONDS
-                hub = Hub(population, list(addresses.values()))
-                await hub.without_pauses(range(2 * bookings, population.people))  # loads the templates
-                for phase, send, people in (
-                    ("maximum", hub.without_pauses, range(bookings, 2 * bookings)),
-                    ("peak", hub.at_peak_rate, range(bookings)),  # last, because it can leave a backlog
-                ):
-                    before = counters(server, list(addresses))
-                    started_at = time.monotonic()
-                    outcomes = await send(people)
-                    seconds = time.monotonic() - started_at
-                    after = counters(server, list(addresses))
-                    figures = summarize(
-                        outcomes, seconds, {name: after[name] - before[name] for name in after}
-                    )
-                    results[phase] = {name: round(value, 4) for name, value in figures.items()}
-        check_visits(city, hub.confirmed_policies)
+@dataclass(frozen=True)
+class Benchmark:
+    """The phases of the benchmark, on the running workers of one release."""
+
+    citizens: Citizens
+    server: Server
+    pids: Sequence[int]
+    args: argparse.Namespace
+
+    def _used_since(self, before: Figures) -> Figures:
+        return {name: total - before[name] for name, total in counters(self.server, self.pids).items()}
+
+    async def single_list(self, step: str) -> Figures:
+        """Repeat one request on the otherwise idle service."""
+        session = self.citizens.next_session()
+        for warm_up in (STEPS[0], step):
+            await session.send(warm_up)
+        before = counters(self.server, self.pids)
+        stop_at = time.monotonic() + self.args.seconds / 10
+        durations = []
+        while time.monotonic() < stop_at:
+            session.waited_seconds = 0.0
+            await session.send(step)
+            durations.append(session.waited_seconds)
+        used = self._used_since(before)
+        cpu_ms = (used["cpu_ms"] + used["database_cpu_ms"]) / len(durations)
+        return _rounded({"median_ms": 1000 * statistics.median(durations), "cpu_ms": cpu_ms})
+
+    async def maximum(self) -> Figures:
+        """Measure the capacity, and the cost of a booking at that rate."""
+        before = counters(self.server, self.pids)
+        started_at = time.monotonic()
+        outcomes = await self.citizens.back_to_back(
+            CONCURRENT_CITIZENS, self.args.bookings, self.args.seconds
+        )
+        seconds = time.monotonic() - started_at
+        used = self._used_since(before)
+        figures = summarize(outcomes, seconds)
+        if not figures["confirmed"]:
+            raise RuntimeError(f"no booking was confirmed: {self.citizens.last_rejection}")
+        figures |= {f"{name}_per_booking": total / figures["confirmed"] for name, total in used.items()}
+        figures["per_core"] = 1000 * figures["confirmed"] / (used["cpu_ms"] + used["database_cpu_ms"])
+        # A process has one write connection, so it waits for the lock at most once at any time.
+        figures["lock_wait_percent"] = 100 * used["lock_wait_ms"] / 1000 / seconds / len(WORKERS)
+        return _rounded(figures)
+
+    async def rush(self, multiple: float, capacity: float) -> Figures:
+        """Let citizens arrive at a multiple of the capacity, and pause between their steps."""
+        seconds = self.args.seconds
+        measured_from = time.monotonic() + RAMP_UP_SHARE * seconds
+        outcomes = await self.citizens.at_rate(multiple * capacity, seconds, self.args.pause)
+        measured = [outcome for outcome in outcomes if outcome.ended_at >= measured_from]
+        figures = summarize(measured, (1 - RAMP_UP_SHARE) * seconds)
+        of_capacity = 100 * figures["per_second"] / capacity
+        shares = {"percent_of_capacity": of_capacity, "percent_of_arrivals": min(100, of_capacity / multiple)}
+        return _rounded({"multiple": multiple, "arrivals_per_second": multiple * capacity} | figures | shares)
+
+    async def run(self) -> dict[str, Any]:
+        await self.citizens.back_to_back(len(WORKERS), 2 * len(WORKERS), float("inf"))  # fills the caches
+        results: dict[str, Any] = {name: await self.single_list(step) for name, step in LIST_REQUESTS.items()}
+        results["maximum"] = await self.maximum()
+        _log(f"capacity: {results['maximum']['per_second']:.1f} bookings per second")
+        results["rush"] = [
+            await self.rush(multiple, results["maximum"]["per_second"])
+            for multiple in sorted(self.args.multiples)  # a higher one can leave a backlog
+        ]
+        return results
+
+
+async def fill(city: Installation, server: Server) -> None:
+    await city.command("key", "people")
+    await city.command("sync")
+    with psycopg.connect(server.url, autocommit=True) as connection:
+        connection.execute("VACUUM ANALYZE")  # autovacuum would do this within a minute
+        connection.execute("CHECKPOINT")
+
+
+async def measure(city: Installation, server: Server, args: argparse.Namespace) -> dict[str, Any]:
+    async with serving(city) as addresses, hub_client() as http:
+        emias = city.systems[Side.EMIAS]
+        emias.latency_seconds = LATENCY_SECONDS
+        emias.read_latency_seconds = LATENCY_SECONDS
+        citizens = Citizens(http, city.population, list(addresses.values()))
+        results = await Benchmark(citizens, server, list(addresses), args).run()
+    check_visits(city, citizens.confirmed_policies)
     return results
 
 
-def main() -> None:
+async def measure_releases(folder: Path, args: argparse.Namespace) -> dict[str, Any]:
+    """Fill an installation of each release concurrently, and then measure one at a time."""
+    population = RushPopulation(PEOPLE_PER_BOOKING * args.bookings, today(), schedules=args.schedules)
+    setup = {
+        "workers": len(WORKERS),
+        "cores": os.cpu_count() or 0,
+        "requests": len(STEPS),
+        "schedules": args.schedules,
+        "clinics": population.count("organization"),
+        "attached_only": args.attached_only,
+        "seconds": args.seconds,
+        "pause_seconds": args.pause,
+    }
+    results: dict[str, Any] = {"machine": machine(), "setup": setup}
+    settings = CHANNELS | {"SYSTEMS__GOSUSLUGI__FER__ATTACHED_ONLY": str(args.attached_only).lower()}
+    releases = {"current": PROGRAMS} | ({"beside": args.beside} if args.beside else {})
+    async with AsyncExitStack() as stack:
+        installations = {}
+        _log(f"building a city with {args.schedules:,} schedules")
+        for name, programs in releases.items():
+            (folder / name).mkdir()
+            server = stack.enter_context(postgresql(folder / f"{name}-server"))
+            city = await stack.enter_async_context(installed(folder / name, population, server.url))
+            city.programs = programs
+            stack.enter_context(city.configured(**settings))
+            installations[name] = city, server
+        async with asyncio.TaskGroup() as tasks:
+            for installation in installations.values():
+                tasks.create_task(fill(*installation))
+        for name, installation in installations.items():
+            _log(f"measuring {releases[name]}")
+            figures = await measure(*installation, args)
+            results |= figures if name == "current" else {name: figures}
+    return results
+
+
+def _log(text: str) -> None:
+    print(f"{time.strftime('%H:%M:%S')} {text}", file=sys.stderr, flush=True)
+
+
+def _main_figures(results: dict[str, Any]) -> Figures:
+    maximum = results["maximum"]
+    figures = {
+        "CPU time of a booking, with PostgreSQL's, ms": 1000 / maximum["per_core"],
+        "confirmed per second": maximum["per_second"],
+        "confirmed per second and core": maximum["per_core"],
+    }
+    for rush in results["rush"]:
+        figures[f"confirmed at {rush['multiple']:g} times the capacity, % of it"] = rush[
+            "percent_of_capacity"
+        ]
+    for name in LIST_REQUESTS:
+        figures[f"list of {name}: median, ms"] = results[name]["median_ms"]
+        figures[f"list of {name}: CPU time, ms"] = results[name]["cpu_ms"]
+    return figures
+
+
+def comparison(results: dict[str, Any]) -> str:
+    """Return a table of the main figures of both releases."""
+    lines = [f"{'':<48}{'beside':>9}{'current':>9}{'ratio':>7}"]
+    before = _main_figures(results["beside"])
+    for title, value in _main_figures(results).items():
+        ratio = f"{value / before[title]:.2f}" if before[title] else "–"
+        lines.append(f"{title:<48}{before[title]:>9.1f}{value:>9.1f}{ratio:>7}")
+    return "\n".join(lines)
+
+
+def _parse_arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="python -m benchmarks.city.bookings", description=__doc__)
-    parser.add_argument("--bookings", type=int, default=300, help="number of bookings in each phase")
-    parser.add_argument("--json", type=Path, help="file to write the results to")
+    add = parser.add_argument
+    add("--bookings", type=int, default=600, help="most bookings with which to measure the capacity")
+    add("--seconds", type=float, default=45, help="time for which citizens arrive in each phase")
+    add("--multiples", type=float, nargs="*", default=[1, 2, 3], help="arrival rates, relative to capacity")
+    add("--pause", type=float, default=1, help="average seconds between a citizen's steps in a rush")
+    add("--schedules", type=int, default=RushPopulation.schedules, help="number of open schedules")
+    add("--attached-only", action="store_true", help="enable the setting gosuslugi.fer.attached_only")
+    add_beside_option(parser)
+    add("--json", type=Path, help="file to write the results to")
     args = parser.parse_args()
     if args.bookings < MIN_BOOKINGS:
         parser.error(f"--bookings must be at least {MIN_BOOKINGS}")
+    min_schedules = max(2 * SCHEDULES_PER_ORGANIZATION, 5 * args.bookings)  # enough district internists
+    if args.schedules < min_schedules:
+        parser.error(f"--schedules must be at least {min_schedules}")
+    if min(args.seconds, *args.multiples, 1) <= 0:
+        parser.error("--seconds and --multiples must be positive")
+    return args
+
+
+def main() -> None:
+    args = _parse_arguments()
     signal.signal(signal.SIGTERM, lambda *_: signal.raise_signal(signal.SIGINT))  # also stop the servers
-    with (
-        tempfile.TemporaryDirectory(prefix="medmost-city-") as name,
-        postgresql(Path(name) / "server") as server,
-    ):
-        results = asyncio.run(measure(Path(name), server, args.bookings))
+    with tempfile.TemporaryDirectory(prefix="medmost-city-") as name:
+        results = asyncio.run(measure_releases(Path(name), args))
     text = orjson.dumps(results, option=orjson.OPT_INDENT_2).decode()
     print(text)
+    if args.beside:
+        print(comparison(results), file=sys.stderr)
     if args.json:
         args.json.write_text(text + "\n")
 

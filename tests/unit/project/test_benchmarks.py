@@ -171,12 +171,48 @@ def test_city_produces_the_results_that_the_sizing_needs(tmp_path: Path) -> None
 def test_bookings_report_their_rate_and_the_wait_for_the_global_lock(tmp_path: Path) -> None:
     file = tmp_path / "bookings.json"
     command = [sys.executable, "-m", "benchmarks.city.bookings", "--bookings", "10", "--json", str(file)]
+    command += ["--schedules", "100", "--seconds", "4", "--pause", "0.1", "--multiples", "0.3"]
     subprocess.run(command, cwd=ROOT, timeout=TIMEOUT_SECONDS, check=True)
     results = orjson.loads(file.read_bytes())
-    for figures in (results["peak"], results["maximum"]):
-        assert (figures["confirmed"], figures["failed"]) == (10, 0)
-        assert figures["per_second"] > 0
-        assert 0 < figures["lock_wait_percent"] < 100
+    maximum = results["maximum"]
+    assert (maximum["confirmed"], maximum["failed"]) == (10, 0)
+    assert min(maximum["per_second"], maximum["per_core"]) > 0
+    assert 0 < maximum["lock_wait_percent"] < 100
+    assert min(results[name]["cpu_ms"] for name in ("clinics", "positions")) > 0
+    [rush] = results["rush"]
+    assert rush["arrivals_per_second"] == pytest.approx(0.3 * maximum["per_second"], abs=0.001)
+    assert rush["failed"] == 0
+
+
+def test_rush_city_gives_each_person_an_internist_in_their_own_clinic() -> None:
+    from benchmarks.city.bookings import RushPopulation  # slow to import
+
+    city = RushPopulation(500, 0, schedules=500)
+    doctors = set()
+    for person in range(0, city.people, 7):
+        number = int(city.fields("slot", 2 * person)["schedule_id"].removeprefix("sch-"))
+        schedule = city.fields("schedule", number)
+        assert number < city.count("schedule")
+        assert schedule["speciality_code"] == "602"
+        assert schedule["organization_oid"] == city.fields("policy", person)["clinic_oid"]
+        doctors.add(schedule["doctor_snils"])
+    assert len(doctors) == 42
+
+
+@pytest.mark.parametrize(
+    ("comparisons", "installed"),
+    [(["medmost", "medmost service", "bare calls"], set()), (["medmost", "OpenFn"], {"openfn"})],
+)
+def test_only_the_named_programs_are_installed(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, comparisons: list[str], installed: set[str]
+) -> None:
+    from benchmarks.peers.install import Peers
+
+    commands: list[list[str]] = []
+    monkeypatch.setattr(Peers, "run", lambda _, command, **__: commands.append(command))
+    Peers(tmp_path).install(comparisons)
+    assert {path.name for path in tmp_path.iterdir()} == installed
+    assert len(commands) == len(installed)
 
 
 def sizing(*arguments: str) -> dict[str, float]:

@@ -18,16 +18,17 @@ from reference import ROOT, table
 PAGES = {
     "README.md": "en",
     "README.ru.md": "ru",
+    "docs/dev/benchmarks.md": "en",
     "docs/dev/sizing.md": "en",
-    **{f"docs/{lang}/{name}.md": lang for lang in ("en", "ru") for name in ("city", "performance")},
+    "docs/en/city.md": "en",
+    "docs/ru/city.md": "ru",
 }
 """The language of each page that has figures."""
 BLOCK = re.compile(r"(<!-- figures: (\w+) -->\n).*?(?=<!-- /figures -->)", re.DOTALL)
 MOSCOW = 13e6
 MIGRATION_HOURS = "first migration, hours"
 DATABASE_GB = "state, GB"
-MEASUREMENT = ("Measurement", "Показатель")
-RESULT = ("Result", "Результат")
+HEADER = ("Measurement", "Result")
 SIZING_ROWS = {
     "cores, database included": ("CPU cores, including the database", "Ядер процессора, включая СУБД"),
     "memory without the database, GB": ("Memory, excluding the database, GB", "Память без учёта СУБД, ГБ"),
@@ -40,63 +41,38 @@ SIZING_ROWS = {
 }
 """The English and Russian labels of the estimates that the manual takes from deploy/sizing.py."""
 CITY_ROWS = {
-    "migration.pairs": ("Record pairs", "Пар записей"),
-    "setup.workers": ("medmost processes", "Процессов medmost"),
-    "setup.cores": ("CPU cores", "Ядер процессора"),
-    "policies.records": ("Policies", "Полисов"),
-    "policies.seconds": ("Reading policies in one process, s", "Чтение полисов одним процессом, с"),
-    "link_import.records": ("Links", "Подключений"),
-    "link_import.seconds": ("Link import in one process, s", "Загрузка согласий одним процессом, с"),
-    "link_import.statements_per_record": ("SQL statements per link", "SQL-запросов на подключение"),
-    "migration.writes": ("Migration: records written", "Миграция: создано записей"),
-    "migration.seconds": ("Migration: elapsed time, s", "Миграция: общее время, с"),
-    "migration.statements_per_pair": ("Migration: SQL statements per pair", "Миграция: SQL-запросов на пару"),
-    "migration.cpu_ms_per_pair": (
-        "Migration: CPU time of medmost per pair, ms",
-        "Миграция: процессорное время medmost на пару, мс",
-    ),
-    "migration.database_cpu_ms_per_pair": (
-        "Migration: CPU time of PostgreSQL per pair, ms",
-        "Миграция: процессорное время PostgreSQL на пару, мс",
-    ),
-    "migration.kb_per_pair": ("Storage per pair, KB", "Объём базы на пару, КБ"),
-    "erasure.cpu_ms_per_record": (
-        "Erasing a patient: CPU time, ms",
-        "Уничтожение данных пациента: процессорное время, мс",
-    ),
-    "full_audit.seconds": ("Full audit: elapsed time, s", "Полная сверка: общее время, с"),
-    "full_audit.peak_memory_mb": (
-        "Full audit: peak memory per process, MB",
-        "Полная сверка: пиковая память процесса, МБ",
-    ),
-    "nightly_to_full.cpu_seconds": (
-        "Nightly audit as a share of a full audit: CPU time",
-        "Ночная сверка в долях от полной: процессорное время",
-    ),
-    "nightly_to_full.records_downloaded": (
-        "Nightly audit as a share of a full audit: records read",
-        "Ночная сверка в долях от полной: прочитано записей",
-    ),
-    "peak.changes_per_second": ("Peak traffic: changes per second", "Час пик: изменений в секунду"),
-    "peak.statements_per_change": (
-        "Peak traffic: SQL statements per change",
-        "Час пик: SQL-запросов на изменение",
-    ),
-    "peak.cpu_ms_per_change": (
-        "Peak traffic: CPU time per change, ms",
-        "Час пик: процессорное время на изменение, мс",
-    ),
+    "migration.pairs": "Record pairs",
+    "setup.workers": "medmost processes",
+    "setup.cores": "CPU cores",
+    "policies.records": "Policies",
+    "policies.seconds": "Reading policies in one process, s",
+    "link_import.records": "Links",
+    "link_import.seconds": "Link import in one process, s",
+    "link_import.statements_per_record": "SQL statements per link",
+    "migration.writes": "Migration: records written",
+    "migration.seconds": "Migration: elapsed time, s",
+    "migration.statements_per_pair": "Migration: SQL statements per pair",
+    "migration.cpu_ms_per_pair": "Migration: CPU time of medmost per pair, ms",
+    "migration.database_cpu_ms_per_pair": "Migration: CPU time of PostgreSQL per pair, ms",
+    "migration.kb_per_pair": "Storage per pair, KB",
+    "erasure.cpu_ms_per_record": "Erasing a patient: CPU time, ms",
+    "full_audit.seconds": "Full audit: elapsed time, s",
+    "full_audit.peak_memory_mb": "Full audit: peak memory per process, MB",
+    "nightly_to_full.cpu_seconds": "Nightly audit as a share of a full audit: CPU time",
+    "nightly_to_full.records_downloaded": "Nightly audit as a share of a full audit: records read",
+    "peak.changes_per_second": "Peak traffic: changes per second",
+    "peak.statements_per_change": "Peak traffic: SQL statements per change",
+    "peak.cpu_ms_per_change": "Peak traffic: CPU time per change, ms",
 }
-"""The English and Russian labels of the results that the manual takes from deploy/city.json."""
+"""The labels of the results that the Benchmarks page takes from deploy/city.json."""
 RATE_LIMIT_ROWS = {
-    "rate_limit.per_minute": ("Limit, calls per minute", "Лимит, вызовов в минуту"),
-    "rate_limit.records": ("Records written", "Создано записей"),
-    "rate_limit.calls": ("Calls", "Вызовов"),
-    "rate_limit.records_per_call": ("Records per call", "Записей на вызов"),
-    "rate_limit.share_of_limit": ("Share of the limit that was used", "Использованная доля лимита"),
+    "rate_limit.per_minute": "Limit, calls per minute",
+    "rate_limit.records": "Records written",
+    "rate_limit.calls": "Calls",
+    "rate_limit.records_per_call": "Records per call",
+    "rate_limit.share_of_limit": "Share of the limit that was used",
     "rate_limit.calls_in_busiest_minute": (
-        "Calls in the busiest 60 seconds, including reads before and after the writes",
-        "Наибольшее число вызовов за 60 секунд, включая чтение до и после записи",
+        "Calls in the busiest 60 seconds, including reads before and after the writes"
     ),
 }
 BOOKING_RATE = (
@@ -111,19 +87,16 @@ BOOKING_RATE = (
     ),
 )
 BOOKING_ROWS = {
-    "per_core": ("Bookings per second and busy core", "Записей в секунду на занятое ядро"),
-    "cpu_ms_per_booking": ("CPU time of medmost per booking, ms", "Процессорное время medmost на запись, мс"),
-    "database_cpu_ms_per_booking": (
-        "CPU time of PostgreSQL per booking, ms",
-        "Процессорное время PostgreSQL на запись, мс",
-    ),
+    "per_core": "Bookings per second and busy core",
+    "cpu_ms_per_booking": "CPU time of medmost per booking, ms",
+    "database_cpu_ms_per_booking": "CPU time of PostgreSQL per booking, ms",
 }
 RUSH_ROWS = {
-    "multiple": ("Arrivals, relative to the capacity", "Поток относительно пропускной способности"),
-    "per_second": ("Confirmed bookings per second", "Подтверждено записей в секунду"),
-    "percent_of_arrivals": ("Confirmed, % of arrivals", "Подтверждено, % обратившихся"),
-    "rejected_at_first_step": ("Rejected at the first step", "Отказов на первом шаге"),
-    "rejected_later": ("Rejected later", "Отказов на следующих шагах"),
+    "multiple": "Arrivals, relative to the capacity",
+    "per_second": "Confirmed bookings per second",
+    "percent_of_arrivals": "Confirmed, % of arrivals",
+    "rejected_at_first_step": "Rejected at the first step",
+    "rejected_later": "Rejected later",
 }
 SETTINGS_ROWS: dict[tuple[str, str], dict[str, float]] = {
     ("Defaults, four workers", "По умолчанию, четыре процесса"): {},
@@ -211,14 +184,12 @@ def booking_rate(lang: str) -> str:
 def bookings(lang: str) -> str:
     """Return the capacity, the cost of a booking, and a column for each measured rush."""
     results = _results("bookings")
-    costs = [
-        (_text(labels, lang), _number(results["maximum"][key], lang)) for key, labels in BOOKING_ROWS.items()
-    ]
-    blocks = [booking_rate(lang), table([_text(MEASUREMENT, lang), _text(RESULT, lang)], costs)]
+    costs = [(label, _number(results["maximum"][key], lang)) for key, label in BOOKING_ROWS.items()]
+    blocks = [booking_rate(lang), table(HEADER, costs)]
     if results["rush"]:
         header, *rows = (
-            [_text(labels, lang), *(_number(rush[key], lang) for rush in results["rush"])]
-            for key, labels in RUSH_ROWS.items()
+            [label, *(_number(rush[key], lang) for rush in results["rush"])]
+            for key, label in RUSH_ROWS.items()
         )
         blocks.append(table(header, rows))
     return "\n\n".join([*blocks, _caption(results, lang)])
@@ -257,13 +228,13 @@ def _estimates(populations: Sequence[float], lang: str, labels: Mapping[str, str
     return table([title, *(_number(people, lang) for people in populations)], rows)
 
 
-def _city_table(labels_by_key: Mapping[str, tuple[str, str]], lang: str) -> str:
+def _city_table(labels: Mapping[str, str], lang: str) -> str:
     results = _results("city")
     rows = []
-    for key, labels in labels_by_key.items():
+    for key, label in labels.items():
         phase, name = key.split(".")
-        rows.append((_text(labels, lang), _number(results[phase][name], lang)))
-    return table([_text(MEASUREMENT, lang), _text(RESULT, lang)], rows)
+        rows.append((label, _number(results[phase][name], lang)))
+    return table(HEADER, rows)
 
 
 def _caption(results: Mapping[str, Any], lang: str) -> str:
@@ -272,11 +243,10 @@ def _caption(results: Mapping[str, Any], lang: str) -> str:
     parts = [
         machine.get("date"),
         machine["cpu"],
-        _text(("{} cores", "ядер: {}"), lang).format(results["setup"]["cores"]),
+        f"{results['setup']['cores']} cores",
     ]
     if "load" in machine:
-        label = _text(("load average before the run", "средняя загрузка перед замером"), lang)
-        parts.append(f"{label}: {_number(machine['load'], lang)}")
+        parts.append(f"load average before the run: {_number(machine['load'], lang)}")
     return ", ".join(filter(None, parts))
 
 

@@ -1,4 +1,4 @@
-"""*Running a city* (docs/en/city.md): its own commands, on a real primary and a synchronous standby."""
+"""The commands of docs/en/city.md, on a real primary and a synchronous standby."""
 
 from __future__ import annotations
 

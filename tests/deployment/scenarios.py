@@ -77,8 +77,16 @@ def under_systemd(machine: Machine, portal: Portal, current: str, previous: str)
 
     machine.shell(f"git -C /opt/medmost checkout {previous}")
     copy_configuration = "cp -r /srv/simulator/. /etc/medmost && chown -R medmost: /etc/medmost"
-    # Of this block, only `make production` uses the network. systemd starts the service in the private one.
-    installation = without_access(block("installation", "systemd", "useradd"), copy_configuration)
+    # Of these steps, only `make production` uses the network. systemd starts the service in the private one.
+    installation = "\n".join(
+        [
+            block("installation", "1. Install the program", "make production"),
+            block("installation", "3. Create the configuration", "useradd"),
+            copy_configuration,  # replaces steps 4 to 6, which need the real systems' operators
+            block("installation", "7. Add users", "user add"),
+            block("installation", "8. Start the service", "systemctl"),
+        ]
+    )
     machine.shell(installation, online=True, input=PASSWORD)
     machine.shell("install -d -o medmost -m 700 /srv/backup /srv/keys")
     machine.shell("echo 'medmost ALL=NOPASSWD: /usr/bin/systemctl' > /etc/sudoers.d/medmost")

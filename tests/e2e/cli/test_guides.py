@@ -1,9 +1,9 @@
-"""Run the rehearsal tutorial and the backup and upgrade guide as written, against the simulator.
+"""Run the rehearsal in *Going live* and the backup and upgrade guide as written, against the simulator.
 
 Only ports and directories are substituted. A shell function replaces systemd. The blocks that install a
 release or use Docker would change this host, so only `make test-deploy` runs them.
 
-The rehearsal also verifies the output that the manual shows. Its steps print the examples of *Going live*.
+The rehearsal also verifies the output that the manual shows. Its steps print their own page's examples.
 The examples of every other page then run as written in the same installation, so a new page needs no test.
 """
 
@@ -48,7 +48,7 @@ PREPARATIONS = {
     # A colleague approves the last proposal of these two pages, which restores the installation.
     "clinics": "trap 'USER=second medmost clinics connect others' EXIT",
     "trials": "trap 'USER=second medmost stage approve visit' EXIT",
-    "registration": "medmost init unregistered; export MEDMOST_CONFIG=$PWD/unregistered",
+    "installation": "medmost init unregistered; export MEDMOST_CONFIG=$PWD/unregistered",
     "change-mapping": "mkdir kinds-new; cat > kinds-new/policy.yaml <<END\n"
     + re.findall(r"```yaml\n(.*?)```", read_guide("change-mapping"), re.DOTALL)[0]
     + "END",
@@ -61,7 +61,7 @@ def reader_environment() -> dict[str, str]:
     return environ | {"USER": "anna", "SUDO_USER": "", "PATH": f"{Path(sys.executable).parent}:/usr/bin:/bin"}
 
 
-@pytest.mark.parametrize("name", ["quick-start", "rehearsal", "installation", "backup"])
+@pytest.mark.parametrize("name", ["quick-start", "going-live", "installation", "backup"])
 def test_both_languages_have_the_same_commands(name: str) -> None:
     assert shell_blocks(read_guide(name, "ru")) == shell_blocks(read_guide(name, "en")) != []
 
@@ -71,14 +71,18 @@ def medmost_commands(text: str) -> list[str]:
     return re.findall(r"\bmedmost((?: [a-z]+(?=\s))+)", "".join(shell_blocks(text)))
 
 
-@pytest.mark.parametrize("lang", ["en", "ru"])
-def test_going_live_has_the_steps_of_the_rehearsal(lang: str) -> None:
-    def steps(name: str) -> list[tuple[str, list[str]]]:
-        text = read_guide(name, lang).replace("medmost run ", "")  # an installed service is already running
-        numbered = [section for section in text.split("\n## ") if section[0].isdigit()]
-        return [(section.splitlines()[0], medmost_commands(section)) for section in numbered]
-
-    assert steps("going-live") == steps("rehearsal") != []
+def rehearsal_blocks(steps: str) -> list[str]:
+    """Return the shell blocks of the numbered steps, with the changes that their text asks for."""
+    (colleague,) = re.findall(r"`(USER=[^`]+)` before the command", steps)
+    changes = {
+        "medmost sync --kind policy": "medmost sync --kind policy || [ $? = 1 ]",
+        "medmost stage approve": f"{colleague} medmost stage approve",
+        "sign migration 2": "sign migration $(medmost runs list migration --json | field id)",
+    }
+    for printed, typed in changes.items():
+        steps, count = re.subn(rf"(?m)^((?:\$ )?(?:medmost runs )?){printed}", rf"\1{typed}", steps)
+        assert count == 1, printed
+    return shell_blocks(steps)
 
 
 def examples_script(name: str, transcript: Path) -> str:
@@ -90,13 +94,13 @@ def examples_script(name: str, transcript: Path) -> str:
 @pytest.mark.timeout(900)
 @pytest.mark.parametrize(("lang", "with_trial"), [("en", False), ("ru", True)])
 async def test_rehearsal_reaches_full_operation(tmp_path: Path, lang: str, *, with_trial: bool) -> None:
-    standard, optional = read_guide("rehearsal").split("\n## Optional")
+    standard, optional = read_guide("going-live").split("\n## Finish the rehearsal")
     commands = [command.split()[0] for command in medmost_commands(standard)]
     assert len(commands) <= 15
     assert commands[0] == "init"
     assert commands.index("run") < commands.index("backup") < commands.index("stage")
 
-    *steps, audit = shell_blocks(standard)
+    *steps, audit = rehearsal_blocks(standard)
     booking = Path(__file__).with_name("book_last_slot.sh").read_text("utf-8")
     trial = (ROOT / re.findall(r"docs/examples/\S+\.sh", optional)[0]).read_text("utf-8")
     (stop,) = shell_blocks(optional)

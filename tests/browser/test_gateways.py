@@ -116,7 +116,7 @@ async def test_local_password_at_a_broker_gives_no_session(tmp_path, browser):
 
 
 async def test_federal_channels_need_no_request_to_esia(tmp_path, browser):
-    channels = re.search(r"\[gosuslugi\.channels\][^`]+", (ROOT / "docs/en/federal.md").read_text())[0]
+    channels = re.search(r"\[gosuslugi\.channels\][^`]+", (ROOT / "docs/en/going-live.md").read_text())[0]
     async with simulator_process(tmp_path, people=10, arguments=["--documents", "--hub"]) as systems:
         file = systems.folder / "systems.toml"
         file.write_text(re.sub(r"\[gosuslugi\.channels\][^\[]+", "", file.read_text()) + "\n" + channels)

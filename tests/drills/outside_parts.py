@@ -57,8 +57,8 @@ FERZL = '[ferzl]\nurl = "http://127.0.0.1:6/ws"'
 
 
 def federal_only():
-    """Return the channels as *Federal services* prints them, and the services' settings."""
-    page = (ROOT / "docs/en/federal.md").read_text(encoding="utf-8")
+    """Return the channels as *Going live* prints them, and the services' settings."""
+    page = (ROOT / "docs/en/going-live.md").read_text(encoding="utf-8")
     return re.search(r"\[gosuslugi\.channels\][^`]+", page)[0] + FEDERAL_SERVICES
 
 

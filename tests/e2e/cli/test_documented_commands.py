@@ -35,7 +35,7 @@ COMMANDS = sorted(
     {
         tuple(args)
         for page in PAGES
-        if page.parent.name == "en" and page.stem not in ("quick-start", "backup")
+        if page.parent.name == "en" and page.stem not in ("index", "backup")
         for line in shell_lines(page)
         for program, *args in calls(line)
         if program == "medmost" and " ".join(args).startswith(COMMAND_PREFIXES) and "kinds-new" not in args

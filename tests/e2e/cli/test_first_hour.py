@@ -1,4 +1,4 @@
-"""Run the commands of the quick start, docs/*/quick-start.md, with only the ports and directory changed."""
+"""Run the commands of the quick start, docs/*/index.md, with only the ports and directory changed."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ def _outside_make(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 async def test_demo_output_matches_guide(tmp_path: Path) -> None:
-    start, *_ = shell_blocks(read_guide("quick-start", "ru"))
+    start, *_ = shell_blocks(read_guide("index", "ru"))
     console, gosuslugi, emias = (free_port() for _ in range(3))
     environ = os.environ | {
         "DEMO_PORTS": f"{console},{gosuslugi},{emias}",
@@ -48,7 +48,7 @@ async def test_demo_output_matches_guide(tmp_path: Path) -> None:
             return text if "Ctrl-C" in text else None
 
         lines = await until(read_banner, "the addresses", 120)
-        assert_start_screen(read_guide("quick-start", "ru"), lines)
+        assert_start_screen(read_guide("index", "ru"), lines)
     finally:
         with suppress(ProcessLookupError):
             os.killpg(demo.pid, signal.SIGINT)
@@ -56,7 +56,7 @@ async def test_demo_output_matches_guide(tmp_path: Path) -> None:
 
 
 async def test_single_run_synchronizes_both_systems(tmp_path: Path) -> None:
-    script = shell_blocks(read_guide("quick-start"))[-1].replace(
+    script = shell_blocks(read_guide("index"))[-1].replace(
         'ARGS="', f'ARGS="--folder {tmp_path / "demo"} '
     )
     ports = ",".join(str(free_port()) for _ in range(3))

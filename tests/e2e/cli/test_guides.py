@@ -40,7 +40,7 @@ systemctl() {
   fi
 }
 """
-CHECKED_ELSEWHERE = ("quick-start", "adapt-emias", "backup")
+CHECKED_ELSEWHERE = ("index", "adapt-emias", "backup")
 """Pages whose examples run in `test_demo.py`, `test_first_hour.py`, `systems/test_adapt_guide.py` and
 `test_lost_decisions.py`.
 """
@@ -61,7 +61,7 @@ def reader_environment() -> dict[str, str]:
     return environ | {"USER": "anna", "SUDO_USER": "", "PATH": f"{Path(sys.executable).parent}:/usr/bin:/bin"}
 
 
-@pytest.mark.parametrize("name", ["quick-start", "going-live", "installation", "backup"])
+@pytest.mark.parametrize("name", ["index", "going-live", "installation", "backup"])
 def test_both_languages_have_the_same_commands(name: str) -> None:
     assert shell_blocks(read_guide(name, "ru")) == shell_blocks(read_guide(name, "en")) != []
 

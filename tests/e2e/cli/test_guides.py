@@ -40,7 +40,7 @@ systemctl() {
   fi
 }
 """
-CHECKED_ELSEWHERE = ("index", "adapt-emias", "backup")
+CHECKED_ELSEWHERE = ("index", "backup")
 """Pages whose examples run in `test_demo.py`, `test_first_hour.py`, `systems/test_adapt_guide.py` and
 `test_lost_decisions.py`.
 """

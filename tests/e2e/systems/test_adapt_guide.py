@@ -23,9 +23,16 @@ from support.fakes.unusual_clinics import serving
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
 
+PREVIEW = ["medmost sync", "medmost link import consents.csv", "medmost check", "medmost migrate --dry-run"]
+"""The commands of *Going live* that show what the adapted files would write."""
+
+
+def numbered_steps(lang: str = "en") -> str:
+    return "".join(re.findall(r"(?ms)^## \d\. .*?(?=^## )", read_guide("systems", lang)))
+
 
 def guide_commands(lang: str) -> list[str]:
-    return "".join(shell_blocks(read_guide("adapt-emias", lang))).splitlines()
+    return "".join(shell_blocks(numbered_steps(lang))).splitlines() + PREVIEW
 
 
 async def run(systems: Systems, line: str, *codes: int, lang: str = "en") -> str:
@@ -79,7 +86,7 @@ async def test_guide_leads_from_a_specification_to_synchronization(
 ) -> None:
     lines = guide_commands("en")
     assert lines == guide_commands("ru")
-    shown = {example.command for example in examples(read_guide("adapt-emias"))}
+    shown = {example.command for example in examples(numbered_steps())}
     async with simulator_process(tmp_path, people=10, seed=3) as systems:
         api = MixedApi(
             {each.source: await systems.export("emias", each.source) for each in RESOURCES.values()}
@@ -115,8 +122,8 @@ async def test_guide_leads_from_a_specification_to_synchronization(
                     russian_output[line] = await run(systems, line, *codes, lang="ru")
             (systems.folder / "consents.csv").unlink()  # the directory is searched for personal data
 
-            assert stale_examples(read_guide("adapt-emias"), output) == []
-            assert stale_examples(read_guide("adapt-emias", "ru"), russian_output) == []
+            assert stale_examples(numbered_steps(), output) == []
+            assert stale_examples(numbered_steps("ru"), russian_output) == []
             tried = output["medmost system try emias"]
             patient = api.tables["patients"][min(linked)]
             assert "GET /v2/patients/{patient_id}/results [kinds.result.list] → 200" in tried

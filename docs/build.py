@@ -57,12 +57,12 @@ INTRODUCTION = (
     (
         "This page is a self-assessment against OWASP ASVS 5.0.0, levels 1 and 2. For each requirement, it "
         "gives the status, the implementation and the evidence: a test in `tests/` or a page of this manual. "
-        "The [threat model](threats.md) describes the protected assets and the threats."
+        "The [threat model](security.md#threat-model) describes the protected assets and the threats."
     ),
     (
         "Здесь приведена самооценка соответствия OWASP ASVS 5.0.0, уровни 1 и 2. Для каждого требования "
         "указаны статус, реализация и подтверждение: тест из `tests/` или страница руководства. "
-        "Объекты защиты и нарушители описаны в [модели угроз](threats.md)."
+        "Объекты защиты и нарушители описаны в [модели угроз](security.md#модель-угроз)."
     ),
 )
 CHAPTERS = {

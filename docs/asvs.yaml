@@ -539,9 +539,9 @@ V11.1.1:
   page: keys.md
   says: {ru: medmost key rotate, en: medmost key rotate}
 V11.1.2:
-  ru: Все ключи и алгоритмы перечислены в [модели угроз](security.md#модель-угроз).
-  en: The [threat model](security.md#threat-model) lists all keys and algorithms.
-  page: security.md#threat-model
+  ru: Все ключи и алгоритмы перечислены на странице [«Безопасность»](security.md#ключи-и-алгоритмы).
+  en: The [security reference](security.md#keys-and-algorithms) lists all keys and algorithms.
+  page: security.md
   says: {ru: AES-256-GCM, en: AES-256-GCM}
 V11.2.1 V11.3.1 V11.4.1:
   ru: >-
@@ -775,9 +775,9 @@ V15.3.7:
 
 # ---------------------------------------------------------------- V16 logging and errors
 V16.1.1 V16.2.3:
-  ru: Журналы, их содержимое и места хранения перечислены в [модели угроз](security.md#модель-угроз).
-  en: The [threat model](security.md#threat-model) lists the logs, their contents and their locations.
-  page: security.md#threat-model
+  ru: Журналы, их содержимое и места хранения перечислены на странице [«Безопасность»](security.md#журнал-работы-и-метрики).
+  en: The [security reference](security.md#logs-and-metrics) lists the logs, their contents and their locations.
+  page: security.md
   says: {ru: stderr, en: stderr}
 V16.2.1 V16.2.2 V16.2.4:
   ru: Запись журнала работы — строка JSON со временем UTC, событием и идентификатором трассировки.

@@ -21,7 +21,8 @@ from support.fakes.clinic_server import NAME, PASSWORD, clinic_server
 from support.paths import ROOT
 
 DOCS = ROOT / "docs"
-SYSTEM, KIND = re.findall(r"```yaml\n(.*?)```", (DOCS / "en" / "systems.md").read_text("utf-8"), re.DOTALL)
+EXAMPLE = (DOCS / "en" / "systems.md").read_text("utf-8").partition("## A complete example\n")[2]
+SYSTEM, KIND = re.findall(r"```yaml\n(.*?)```", EXAMPLE, re.DOTALL)
 
 
 def connect(directory: Path, address: str) -> DeclarativeSystem:

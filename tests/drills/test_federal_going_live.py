@@ -89,8 +89,8 @@ async def insured_adult(systems):
 
 
 def manual_block(section):
-    """Return a TOML section as *Going live* or *Federal services* prints it."""
-    page = "".join((ROOT / f"docs/en/{name}.md").read_text("utf-8") for name in ("going-live", "federal"))
+    """Return a TOML section as *Going live* prints it."""
+    page = (ROOT / "docs/en/going-live.md").read_text("utf-8")
     return re.search(rf"```toml\n({re.escape(section)}[^`]+)", page)[1]
 
 

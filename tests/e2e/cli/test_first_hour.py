@@ -56,9 +56,7 @@ async def test_demo_output_matches_guide(tmp_path: Path) -> None:
 
 
 async def test_single_run_synchronizes_both_systems(tmp_path: Path) -> None:
-    script = shell_blocks(read_guide("index"))[-1].replace(
-        'ARGS="', f'ARGS="--folder {tmp_path / "demo"} '
-    )
+    script = shell_blocks(read_guide("index"))[-1].replace('ARGS="', f'ARGS="--folder {tmp_path / "demo"} ')
     ports = ",".join(str(free_port()) for _ in range(3))
     code, output = await run_shell(script, ROOT, os.environ | {"DEMO_PORTS": ports}, 280)
     assert code == 0, output

@@ -24,7 +24,14 @@ from tools.ports import free_port
 
 from support.documented_commands import shell_blocks
 from support.documented_output import examples, stale_examples
-from support.e2e.guides import guide_names, read_guide, record_commands, recorded_output, run_shell
+from support.e2e.guides import (
+    NUMBERED_STEP,
+    guide_names,
+    read_guide,
+    record_commands,
+    recorded_output,
+    run_shell,
+)
 from support.e2e.processes import simulator_process
 from support.paths import ROOT
 
@@ -41,9 +48,7 @@ systemctl() {
 }
 """
 CHECKED_ELSEWHERE = ("index", "backup")
-"""Pages whose examples run in `test_demo.py`, `test_first_hour.py`, `systems/test_adapt_guide.py` and
-`test_lost_decisions.py`.
-"""
+"""Pages whose examples run in `test_demo.py`, `test_first_hour.py` and `test_lost_decisions.py`."""
 PREPARATIONS = {
     # A colleague approves the last proposal of these two pages, which restores the installation.
     "clinics": "trap 'USER=second medmost clinics connect others' EXIT",
@@ -85,9 +90,15 @@ def rehearsal_blocks(steps: str) -> list[str]:
     return shell_blocks(steps)
 
 
+def rehearsed_text(name: str, lang: str = "en") -> str:
+    """Return a page without the steps that `systems/test_adapt_guide.py` runs against another API."""
+    text = read_guide(name, lang)
+    return NUMBERED_STEP.sub("", text) if name == "systems" else text
+
+
 def examples_script(name: str, transcript: Path) -> str:
     """Return shell code that records a page's examples. Exit code 1 means that there are findings."""
-    commands = [f"{{ {example.command}\n}} || [ $? = 1 ]" for example in examples(read_guide(name))]
+    commands = [f"{{ {example.command}\n}} || [ $? = 1 ]" for example in examples(rehearsed_text(name))]
     return "\n".join(["(", PREPARATIONS.get(name, ""), record_commands(transcript), *commands, ")\n"])
 
 
@@ -107,7 +118,7 @@ async def test_rehearsal_reaches_full_operation(tmp_path: Path, lang: str, *, wi
     transcripts = {
         name: tmp_path / f"{name}.jsonl"
         for name in guide_names()
-        if name not in CHECKED_ELSEWHERE and examples(read_guide(name))
+        if name not in CHECKED_ELSEWHERE and examples(rehearsed_text(name))
     }
     save_outcome = """
         medmost stage show --json > stages.json
@@ -130,7 +141,7 @@ async def test_rehearsal_reaches_full_operation(tmp_path: Path, lang: str, *, wi
     stale = [
         f"docs/{lang}/{name}.md: {problem}"
         for name, file in transcripts.items()
-        for problem in stale_examples(read_guide(name, lang), recorded_output(file))
+        for problem in stale_examples(rehearsed_text(name, lang), recorded_output(file))
     ]
     assert not stale, "\n".join(stale)
 

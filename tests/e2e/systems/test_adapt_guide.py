@@ -16,7 +16,7 @@ from medmost.domain.record import Side
 from medmost.mapping import load_mappings
 from support.documented_commands import shell_blocks
 from support.documented_output import examples, stale_examples
-from support.e2e.guides import read_guide
+from support.e2e.guides import NUMBERED_STEP, read_guide
 from support.e2e.processes import Systems, command, simulator_process
 from support.fakes.mixed_api import RESOURCES, TOKEN, MixedApi
 from support.fakes.unusual_clinics import serving
@@ -28,7 +28,7 @@ PREVIEW = ["medmost sync", "medmost link import consents.csv", "medmost check", 
 
 
 def numbered_steps(lang: str = "en") -> str:
-    return "".join(re.findall(r"(?ms)^## \d\. .*?(?=^## )", read_guide("systems", lang)))
+    return "".join(NUMBERED_STEP.findall(read_guide("systems", lang)))
 
 
 def guide_commands(lang: str) -> list[str]:

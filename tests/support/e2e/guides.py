@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import json
 import os
+import re
 import shlex
 import signal
 import sys
@@ -15,6 +16,8 @@ from tempfile import TemporaryFile
 
 from support.e2e import prefork
 from support.paths import ROOT
+
+NUMBERED_STEP = re.compile(r"^## \d\. .*?(?=^## )", re.MULTILINE | re.DOTALL)
 
 
 def read_guide(name: str, lang: str = "en") -> str:

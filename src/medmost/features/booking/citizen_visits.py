@@ -10,7 +10,6 @@ import msgspec
 from medmost.domain.read_purposes import CITIZEN_REQUEST
 from medmost.domain.record import Doc, Fields, Observation, Side
 from medmost.domain.values.moscow_time import MOSCOW
-from medmost.store.channels import availability
 from medmost.store.records import pairs
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
@@ -28,11 +27,13 @@ class CitizenVisits:
     def __init__(self, context: Context) -> None:
         self._context = context
 
-    def visit(self, tx: Transaction, person: Fields, schedule: Fields, at: int) -> Fields:
-        """Return the fields of a new visit for a policy holder, a schedule and a start time."""
+    def visit(self, tx: Transaction, person: Fields, schedule: Fields, at: int, slot: int | None) -> Fields:
+        """Return the fields of a new visit for a policy holder, a schedule and a start time.
+
+        `slot` is the pair ID of the free slot at that time, if there is one.
+        """
         names = [str(schedule[f"doctor_{part}"] or "") for part in ("last_name", "first_name", "patronymic")]
         initials = " ".join(f"{name[0]}." for name in names[1:] if name)
-        slot = availability.slot_at(tx, str(schedule["schedule_id"]), at)
         rows = [] if slot is None else pairs.without_locks(tx, self._context.cipher, [slot])
         slot_fields = (rows[0].pair.emias.current or {}) if rows else {}
         return {

@@ -15,7 +15,7 @@ from medmost.domain.values.moscow_time import MOSCOW
 from medmost.features.booking.citizen_visits import VISIT, CitizenVisits
 from medmost.features.booking.directory import Directory, PatientIdentity
 from medmost.features.booking.protocol import SUCCESS_CODES, HubRequest
-from medmost.store.channels import bookings
+from medmost.store.channels import availability, bookings
 from medmost.store.database import Database
 from medmost.store.records import refs
 from medmost.store.transaction import Transaction
@@ -90,7 +90,8 @@ class ProxiedCallObserver:
         person = None if policy_row is None else identifying_fields(policy_row.pair)
         schedule = self._directory.schedule_of(tx, clinic, doctor, at)
         if person is not None and schedule is not None:
-            self._visits.show(tx, booking, self._visits.visit(tx, person, schedule, at))
+            free_slot = availability.slot_at(tx, str(schedule["schedule_id"]), at)
+            self._visits.show(tx, booking, self._visits.visit(tx, person, schedule, at, free_slot))
 
     def _record_cancellation(self, tx: Transaction, booking: str) -> None:
         pair = refs.pair_id_for(tx, VISIT, "gosuslugi", booking)

@@ -44,6 +44,8 @@ WHERE datid IS NOT NULL AND rolname = session_user AND pg_database.datname = cur
 GROUP BY rolconnlimit, datconnlimit"""
 MIN_SERVER_VERSION = 13
 """The first version with `pg_current_snapshot`."""
+MAX_PREPARED_STATEMENTS = 400
+"""A worker that serves bookings repeats more statements than psycopg's default of 100."""
 POOLING_PROBES = 5
 POOL_WAIT_SECONDS = 2.0
 """How long an optional connection waits for a session of a pooler."""
@@ -121,6 +123,7 @@ class ServerConnection:
 
     def _connect(self) -> psycopg.Connection:
         connection = self._dial()
+        connection.prepared_max = MAX_PREPARED_STATEMENTS
         postgresql_arrays.register_dumpers(connection)
         try:
             if (version := connection.info.server_version // 10_000) < MIN_SERVER_VERSION:

@@ -192,7 +192,7 @@ class PostgresqlTransaction:
         text, groups = in_arrays(query)
         parameters = _gathered(values, groups) if groups else values
         text = to_postgresql(text, self._writing)
-        self._wrote = self._wrote or not text.startswith("SELECT")
+        self._wrote = self._wrote or (self._writing and not text.startswith("SELECT"))
         prepare = False if any(number > MAX_PREPARED_LIST_LENGTH for _, number in groups) else None
         return _LazyResult(
             self._connection.execute(text, parameters, binary=True, prepare=prepare), self._wait

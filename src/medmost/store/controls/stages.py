@@ -91,6 +91,11 @@ def stages(tx: Transaction) -> Stages:
     return defer_stages(tx)()
 
 
+def stage_of(tx: Transaction, kind: str) -> Stage:
+    row = tx.execute("SELECT stage FROM stage WHERE kind = ?", (kind,)).fetchone()
+    return KindStage().stage if row is None else Stage(row[0])
+
+
 def set_stage(tx: Transaction, kind: str, stage: str) -> None:
     tx.execute(
         "INSERT INTO stage (kind, stage, paused) VALUES (?,?,0) "

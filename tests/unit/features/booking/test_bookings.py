@@ -306,9 +306,7 @@ class BusyDatabase:
         return await original(operation)
 
 
-@pytest.mark.parametrize(
-    "step", ["FerEndpoint._session_policy", "BookingHandler.book", "BookingHandler._execute"]
-)
+@pytest.mark.parametrize("step", ["FerEndpoint._book", "BookingHandler.book", "BookingHandler._execute"])
 async def test_busy_database_does_not_delay_the_response(tmp_path: Path, step: str) -> None:
     """The hub gets "try later" before the deadline, and writes that complete afterward leave no visit."""
     clock = ManualClock()

@@ -69,6 +69,9 @@ class Metrics:
         )
         self._writes = self._counter("writes", "Writes sent, by outcome", [*system_kind, "outcome"])
         self._webhooks = self._counter("webhooks", "Webhooks received, by outcome", [*system, "outcome"])
+        self._rejected_sessions = self._counter(
+            "fer_overload_rejections", "New FER sessions that were rejected because of an overload", []
+        )
         self._polls = self._histogram(
             "poll_seconds", "Duration of a poll of one data type", [*system_kind, "outcome"]
         )
@@ -131,6 +134,9 @@ class Metrics:
 
     def webhook(self, system: str, outcome: str) -> None:
         self._webhooks.labels(label("system", system), label("webhook", outcome)).inc()
+
+    def fer_session_rejected(self) -> None:
+        self._rejected_sessions.inc()
 
     def polled(self, system: str, kind: str, outcome: str, seconds: float) -> None:
         labels = label("system", system), self._kind(kind), label("poll", outcome)

@@ -165,6 +165,7 @@ EVENT_LABELS: Final = Choices(
         "fer-bookings": Label("bookings through FER keep failing"),
         "fer-forward": Label("the existing booking service keeps failing"),
         "fer-address": Label("FER calls from an address that is not allowed"),
+        "fer-overload": Label("booking through FER is overloaded"),
         "ferzl": Label("policy checks in FERZL keep failing"),
         "jobs": Label("a background job keeps timing out"),
         "scheduled-audit": Label("the scheduled audit has failed"),

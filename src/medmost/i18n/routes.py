@@ -38,6 +38,10 @@ _TEXTS: Final[dict[str, tuple[Message, Message]]] = {
         _("FER requests from an address that is not allowed"),
         _("Ask FER's support whether its address has changed. If so, add it to gosuslugi.fer.allow."),
     ),
+    RouteName.OVERLOAD: (
+        _("New booking sessions through FER"),
+        _("medmost is overloaded and rejects some citizens. Check the database's load, or add workers."),
+    ),
     RouteName.FERZL: (
         _("Policy checks in FERZL"),
         _("Run medmost check, and contact the service's support. Synchronization continues."),

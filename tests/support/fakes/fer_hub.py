@@ -32,6 +32,7 @@ from medmost.features.booking.local_visits import LocalRecords
 from medmost.features.booking.places import Places
 from medmost.features.booking.posts import load_posts
 from medmost.features.booking.protocol import ResponseRenderer
+from medmost.metrics import Metrics
 from medmost.systems.channels import ChannelRouter
 from medmost.systems.settings import FerSettings
 from medmost.systems.soap.envelope import IncomingCall, SoapResponse, Templates, build_envelope
@@ -170,6 +171,7 @@ def connect_hub(
     forward: Any = None,
     settings: FerSettings | None = None,
     kinds: Path | None = None,
+    metrics: Metrics | None = None,
 ) -> HubCalls:
     """Create the booking endpoint for `env` and return a client for it."""
     settings = settings or FerSettings(answer_within=within)
@@ -188,6 +190,7 @@ def connect_hub(
         dialect=renderer,
         guesses=throttle,
         forward=forward,
+        metrics=metrics,
     )
     return HubCalls(endpoint, bookings, line)
 

@@ -53,6 +53,7 @@ class BookingRunner:
             dialect=ResponseRenderer(Templates(templates_dir), load_codes(templates_dir)),
             guesses=AttemptThrottle(app.context.clock.now),
             forward=self._forward,
+            metrics=app.metrics,
         )
 
     async def sweep(self) -> None:

@@ -64,6 +64,8 @@ EventKind = Literal[
     "fer-forward-ok",
     "fer-address",
     "fer-address-ok",
+    "fer-overload",
+    "fer-overload-ok",
     "ferzl",
     "ferzl-ok",
     "scheduled-audit",

@@ -25,6 +25,7 @@ medmost_token_seconds: Число секунд до окончания срок�
 medmost_outdated_copies: Ошибочные или устаревшие копии, которые ещё видны на Госуслугах
 medmost_visible_records_ratio: Доля записей подключённых граждан, которые им видны
 medmost_webhooks_total: Полученные вебхуки по результатам обработки
+medmost_fer_overload_rejections_total: Новые сеансы КУ ФЭР, отклонённые из-за перегрузки
 medmost_writes_total: Запросы на запись по результатам
 medmost_unverified_seconds: Возраст самой старой записи, которая не была перечитана
 medmost_unverified_limit_seconds: Заявленный предел этого возраста

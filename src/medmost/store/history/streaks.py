@@ -22,7 +22,7 @@ _LOCK: Final = (
 
 
 def defer_load(tx: Transaction) -> Deferred[dict[Route, Streak]]:
-    rows = tx.execute("SELECT value FROM setting WHERE name LIKE 'route%' ORDER BY name")
+    rows = tx.execute("SELECT value FROM setting WHERE name LIKE 'route%' OR name = 'overload' ORDER BY name")
     return lambda: {streak.route: streak for streak in (_DECODER.decode(value) for (value,) in rows)}
 
 
@@ -71,6 +71,8 @@ def _result(now: float, error_code: str | None) -> Change:
 def _name(route: Route) -> str:
     if route.name is RouteName.JOBS:  # in a rolling upgrade, 0.9.0 must be able to decode every `route.*`
         return f"route_jobs.{route.address}"
+    if route.name is RouteName.OVERLOAD:  # and 0.10.0 every `route*`
+        return "overload"
     return f"route.{route.name}.{route.system}.{route.kind}.{route.address}.{route.is_confirmation:d}"
 
 

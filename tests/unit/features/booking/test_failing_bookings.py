@@ -11,7 +11,7 @@ from medmost.domain import routes
 from medmost.features.status.route_monitor import review_routes
 from medmost.store.history import incidents, streaks
 from medmost.systems.settings import FerSettings
-from support.fakes.fer_hub import ANNA, booking_env
+from support.fakes.fer_hub import ANNA, BORIS, booking_env
 from support.memory.app import ManualClock
 
 
@@ -27,8 +27,8 @@ async def failures(env):
     return (await env.database.read(lambda tx: streaks.of_route(tx, routes.BOOKINGS))).failures
 
 
-async def open_incidents(env):
-    """Review the routes as the server does, and return the codes of the open incidents of bookings."""
+async def open_incidents(env, route=routes.BOOKINGS):
+    """Review the routes as the server does, and return the codes of the route's open incidents."""
     gosuslugi = SimpleNamespace(fer=FerSettings(), remd=SimpleNamespace(doctor_command=None))
     config = SimpleNamespace(systems=SimpleNamespace(gosuslugi=gosuslugi), audit=SimpleNamespace(at=""))
     notifier = SimpleNamespace(queued_addresses=AsyncMock(return_value=[]))
@@ -41,7 +41,7 @@ async def open_incidents(env):
             wakeup=env.engine.wakeup,
         )
     )
-    ongoing = await env.database.read(lambda tx: incidents.ongoing(tx, [routes.BOOKINGS.name.value]))
+    ongoing = await env.database.read(lambda tx: incidents.ongoing(tx, [route.name.value]))
     return [incident.code for incident in ongoing]
 
 
@@ -111,3 +111,23 @@ async def test_cancellation_of_a_finished_visit_does_not_count(booked, visit):
         env.emias.reject_writes("visit")
     assert (await hub.cancel(booking)).code != "SUCCESS"
     assert await failures(env) == 0
+
+
+async def test_only_a_lasting_overload_is_an_incident(booked, monkeypatch):
+    env, hub, *_ = booked
+    monkeypatch.setattr(hub.bookings.admission, "admit", lambda: False)
+
+    async def incidents_after(seconds, *, is_rejected=True):
+        env.context.clock.at += seconds
+        if is_rejected:
+            await hub.identify(BORIS)
+            await hub.close()
+        return await open_incidents(env, routes.OVERLOAD)
+
+    assert await incidents_after(0) == []
+    assert await incidents_after(200, is_rejected=False) == []
+    assert [await incidents_after(100) for _ in range(4)] == [[], [], [], ["MM-FER-BUSY"]]
+    query = "SELECT name FROM setting WHERE name LIKE 'route%'"  # 0.10.0 could not decode this streak
+    assert await env.database.read(lambda tx: tx.execute(query).fetchall()) == []
+    assert await incidents_after(100, is_rejected=False) == ["MM-FER-BUSY"]
+    assert await incidents_after(100, is_rejected=False) == []

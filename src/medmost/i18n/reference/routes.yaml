@@ -10,8 +10,8 @@ routes:
     en: ['`doctor_command`. Exit code 75 is a success', 15 minutes]
     ru: ['`doctor_command`. Код завершения 75 считается успехом', 15 минут]
   '`fer-bookings`, `fer-forward`':
-    en: ['Bookings and cancellations through FER, including those that EMIAS rejects, and requests forwarded to the existing service', Three failures]
-    ru: ['Запись и отмена через КУ ФЭР, включая отказы ЕМИАС, и запросы, пересылаемые действующему сервису', Три ошибки]
+    en: ['Bookings and cancellations through FER, and requests forwarded to the existing service. Rejections by EMIAS count once for each patient', Three failures]
+    ru: ['Запись и отмена через КУ ФЭР, а также запросы, пересылаемые действующему сервису. Отказы ЕМИАС одному пациенту считаются одной ошибкой', Три ошибки]
   '`fer-address`':
     en: ['Well-formed FER requests from outside `allow`, with no allowed one between them', Three requests]
     ru: ['Корректные запросы КУ ФЭР с адресов вне `allow`, между которыми не было разрешённых', Три запроса]

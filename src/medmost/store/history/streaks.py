@@ -56,6 +56,11 @@ def add_result(tx: Transaction, route: Route, now: float, error_code: str | None
     update(tx, of_route(tx, route), _result(now, error_code))
 
 
+def add_rejection(tx: Transaction, route: Route, now: float, error_code: str, policy: int) -> None:
+    """Record that a request of a policy's holder was rejected. `policy` is the pair ID."""
+    update(tx, of_route(tx, route), partial(Streak.rejected, now=now, code=error_code, policy=policy))
+
+
 async def report(database: Database, route: Route, now: float, error_code: str | None) -> None:
     """Like `add_result`, but start a write transaction only if the streak changes."""
     seen = await database.read(partial(of_route, route=route))

@@ -11,8 +11,10 @@ from medmost.domain import routes
 from medmost.features.status.route_monitor import review_routes
 from medmost.store.history import incidents, streaks
 from medmost.systems.settings import FerSettings
-from support.fakes.fer_hub import ANNA, BORIS, booking_env
+from support.fakes.fer_hub import ANNA, BORIS, booking_env, record
 from support.memory.app import ManualClock
+
+VERA = "7756410834100027"
 
 
 @pytest.fixture
@@ -21,6 +23,11 @@ async def booked(tmp_path):
         await hub.identify(ANNA)
         slot, *others = await hub.free_times()
         yield env, hub, (await hub.book(slot)).booking, others
+
+
+async def book_as(hub, number, slot):
+    await hub.identify(number, session=number)
+    return await hub.book(slot, session=number)
 
 
 async def failures(env):
@@ -48,7 +55,7 @@ async def open_incidents(env, route=routes.BOOKINGS):
 async def test_rejections_and_failures_count_until_a_success(booked):
     env, hub, booking, slots = booked
     env.emias.reject_writes("visit")
-    await hub.book(slots[0])
+    await book_as(hub, BORIS, slots[0])
     await hub.cancel(booking)
     assert await failures(env) == 2
     env.emias.accept_all_writes()
@@ -59,22 +66,33 @@ async def test_rejections_and_failures_count_until_a_success(booked):
     assert await failures(env) == 1
 
 
-async def test_repeated_attempts_to_cancel_one_visit_count(booked):
-    env, hub, booking, _ = booked
+async def test_rejections_of_one_patient_count_once(booked):
+    env, hub, booking, slots = booked
     env.emias.reject_writes("visit")
     assert [(await hub.cancel(booking)).code for _ in range(3)] == ["RECORD_CANNOT_CANCELED"] * 3
-    assert await failures(env) == 3
+    assert [(await hub.book(slot)).code for slot in slots[:3]] == ["INTERNAL_ERROR"] * 3
+    assert (await failures(env), await open_incidents(env)) == (1, [])
+
+
+async def test_each_lost_request_of_one_patient_counts(booked):
+    env, hub, booking, slots = booked
+    env.emias.drop_requests(2)
+    await hub.cancel(booking)
+    await hub.book(slots[0])
+    assert await failures(env) == 2
 
 
 @pytest.mark.parametrize("field", ["policyNumber", None])
 async def test_unknown_references_other_than_a_bookings_slot_open_an_incident(booked, field):
     env, hub, booking, slots = booked
+    env.emias.put("policy", record("policy", policy_number=VERA, snils=None))
+    await env.synchronize()
     env.emias.reject_writes("visit", "SIM_UNKNOWN_REFERENCE", times=1, field="scheduleId")
     await hub.cancel(booking)
     env.emias.reject_writes("visit", "SIM_UNKNOWN_REFERENCE", field=field)
-    await hub.book(slots[0])
+    await book_as(hub, BORIS, slots[0])
     assert await open_incidents(env) == []
-    await hub.book(slots[1])
+    await book_as(hub, VERA, slots[1])
     assert await open_incidents(env) == ["MM-SYS-REFUSED"]
 
 

@@ -188,3 +188,14 @@ async def test_forwarded_bookings_are_compared_with_the_clinics_entries(tmp_path
         assert observation is not None
         assert (observation.doc or {})["Статус записи"] == "Отменена"
         assert len(env.emias.written("visit")) == 0
+
+
+async def test_reading_the_lists_from_the_start_does_not_stop_bookings(tmp_path: Path) -> None:
+    """The hub has no list, so its empty one is not a lost one."""
+    async with booking_env(tmp_path) as (env, hub):
+        await hub.identify(ANNA)
+        first, second, *_ = await hub.free_times()
+        await hub.book(first)
+        await env.database.write(lambda tx: tx.execute("DELETE FROM cursor"))
+        await env.synchronize()
+        assert (await hub.book(second)).code == "SUCCESS"

@@ -180,8 +180,8 @@ async def test_malformed_soap_requests_get_a_response(tmp_path: Path) -> None:
             call = IncomingCall({"content-type": "text/xml"}, data, "127.0.0.1", asyncio.Event())
             response = await parse_or_reject(lambda d=endpoint, c=call: d(c), data)  # type: ignore[misc]
             assert response is not None, data
-            assert response.status in (200, 400), data
-            read_message(response.body)
+            fault_status = 500 if read_message(response.body).version == "1.1" else 400
+            assert response.status in (200, fault_status), data
         assert env.emias.refs("visit") == []
 
 

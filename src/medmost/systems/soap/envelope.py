@@ -38,6 +38,7 @@ CONTENT_TYPES: dict[Version, str] = {
     "1.1": "text/xml; charset=utf-8",
     "1.2": "application/soap+xml; charset=utf-8",
 }
+_FAULT_STATUSES: Final[dict[Version, int]] = {"1.1": 500, "1.2": 400}
 ADDRESSING = "http://www.w3.org/2005/08/addressing"
 BUILTIN_TEMPLATES_DIR = Path(__file__).parents[1] / "templates"
 MESSAGE_LIFETIME = timedelta(minutes=10)
@@ -208,6 +209,20 @@ class SoapResponse(msgspec.Struct, frozen=True):
     status: int
     content_type: str
     body: bytes
+
+
+def fault_response(call: IncomingCall, text: str, status: int | None = None) -> SoapResponse:
+    """Reject a request with a fault in its own SOAP version, and by default with that version's status."""
+    version = _version_of(call)
+    return SoapResponse(status or _FAULT_STATUSES[version], CONTENT_TYPES[version], fault(text, version))
+
+
+def _version_of(call: IncomingCall) -> Version:
+    """Return a request's SOAP version without parsing it, because it can be malformed or compressed."""
+    positions = {version: call.body.find(namespace.encode()) for version, namespace in ENVELOPES.items()}
+    if found := [version for version, position in positions.items() if position >= 0]:
+        return min(found, key=positions.__getitem__)
+    return "1.2" if "application/soap+xml" in call.headers.get("content-type", "").lower() else "1.1"
 
 
 _FILTERS: Final[dict[str, Callable[..., object]]] = {

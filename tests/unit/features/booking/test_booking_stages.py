@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from asyncio import Event
 from pathlib import Path
+from typing import Any
 
 import pytest
 
@@ -12,7 +13,7 @@ from medmost.domain.errors import Transient
 from medmost.features.stages import gate
 from medmost.store.controls import stages
 from medmost.systems.http.transport import HttpResponse
-from medmost.systems.soap.envelope import IncomingCall, build_envelope
+from medmost.systems.soap.envelope import CONTENT_TYPES, IncomingCall, build_envelope, read_message
 from support.fakes.fer_hub import (
     ANNA,
     BORIS,
@@ -137,9 +138,24 @@ async def test_non_soap_request_gets_a_fault(tmp_path: Path) -> None:
     async with booking_env(tmp_path) as (_, hub):
         response = HubResponse(await hub.endpoint(IncomingCall({}, b"<x/>", "127.0.0.1", Event())))
         assert (response.response.status, response.first("faultstring")) == (
-            400,
+            500,
             "the message is not a SOAP envelope",
         )
+
+
+@pytest.mark.parametrize(("version", "status"), [("1.1", 500), ("1.2", 400)])
+async def test_fault_has_the_version_of_its_request(tmp_path: Path, version: Any, status: int) -> None:
+    requests = [
+        ({}, build_envelope("", version)),
+        ({"content-type": "text/xml"}, build_envelope("<unclosed>", version)),
+        ({"content-type": CONTENT_TYPES[version]}, b""),
+    ]
+    async with booking_env(tmp_path) as (_, hub):
+        for headers, body in requests:
+            for address, expected in (("127.0.0.1", status), ("192.0.2.7", 403)):
+                response = await hub.endpoint(IncomingCall(headers, body, address, Event()))
+                assert (response.status, response.content_type) == (expected, CONTENT_TYPES[version])
+                assert read_message(response.body).version == version
 
 
 # ---------------------------------------------------------------- double entry

@@ -375,8 +375,8 @@ async def test_callback_rejects_unlisted_addresses_and_invalid_requests(tmp_path
         assert register.endpoint is not None
         for address, body, status in (
             ("10.1.2.3", b"", 403),
-            ("127.0.0.1", b"<nonsense", 400),
-            ("127.0.0.1", build_envelope("<stop/>"), 400),
+            ("127.0.0.1", b"<nonsense", 500),
+            ("127.0.0.1", build_envelope("<stop/>"), 500),
         ):
             response = await register.endpoint(IncomingCall({}, body, address, asyncio.Event()))
             assert (response.status, b"Fault" in response.body) == (status, True)

@@ -48,7 +48,7 @@ from medmost.systems.soap.envelope import (
     Templates,
     build_envelope,
     build_signed_envelope,
-    fault,
+    fault_response,
     read_message,
 )
 from medmost.systems.soap.signatures import SignatureError, check_signature
@@ -107,12 +107,12 @@ class RemdEndpoint:
         self._unsigned_until = 0.0
 
     async def __call__(self, call: IncomingCall) -> SoapResponse:
-        """Handle a request. Respond with 403 to an unauthorized caller and 400 to an invalid request."""
+        """Handle a request. Respond with 403 to an unauthorized caller and a fault to an invalid request."""
         if call.address not in self._allowed_networks:
             log.warning(
                 "rejected a РЭМД callback from an address that is not allowed", setting="gosuslugi.remd.allow"
             )
-            return SoapResponse(403, CONTENT_TYPES["1.1"], fault("this address is not allowed"))
+            return fault_response(call, "this address is not allowed", 403)
         if call.wsdl_for:
             return self._templates.wsdl(
                 "RemdCallback", _CALLBACK_NAMESPACE, "remd.xsd", _OPERATIONS, call.wsdl_for
@@ -120,16 +120,14 @@ class RemdEndpoint:
         try:
             message = read_message(call.body, call.headers)
         except InvalidEnvelope as error:
-            return SoapResponse(400, CONTENT_TYPES["1.1"], fault(str(error)))
+            return fault_response(call, str(error))
         if self._trusted:
             now = datetime.fromtimestamp(self._context.clock.now(), UTC)
             try:
                 await asyncio.to_thread(check_signature, message, self._trusted, now)
             except SignatureError as error:
                 log.warning("rejected a РЭМД callback without a valid signature", why=str(error))
-                return SoapResponse(
-                    403, CONTENT_TYPES[message.version], fault("invalid signature", message.version)
-                )
+                return fault_response(call, "invalid signature", 403)
         method = message.name.removesuffix("Request")
         if method == "getDocumentFile":
             body = await self._handle_file_request(message)
@@ -138,8 +136,7 @@ class RemdEndpoint:
             body = await self._handle_result(message)
         else:
             log.warning("rejected a РЭМД callback with an unknown method", method=message.name[:100])
-            fault_body = fault("unknown method", message.version)
-            return SoapResponse(400, CONTENT_TYPES[message.version], fault_body)
+            return fault_response(call, "unknown method")
         response = await self._respond_to(message, f"{method}Response", body)
         return SoapResponse(200, CONTENT_TYPES[message.version], response)
 

@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
+import re
 from functools import partial
 from uuid import uuid4
 
-from medmost.app import App, soap_client, status_events
+from medmost.app import TEMPLATES_DIR, App, soap_client, status_events
 from medmost.domain.errors import Fatal, MedmostError, Refused
 from medmost.domain.wait_reasons import TEMPLATE_ERROR
 from medmost.features.checks.findings import general_finding
@@ -31,6 +32,14 @@ from medmost.translation import gettext as _
 _MAX_CLINICS = 100_000
 _UNAVAILABLE = frozenset({401, 403, 404, 502, 503, 504})
 """HTTP statuses that mean that a request did not reach the SOAP service."""
+_OLD_FER_FORMS = {
+    "fer-codes.csv": rb"ERROR_(TRY_LATER|SLOT_TAKEN|NO_DATA_FOUND)",
+    "fer-status.csv": rb"\b(BOOKED|NOSHOW|CANCELLED)\b",
+    "fer-update.xml": rb"<Status_Code>",
+    "fer-v1.xml": rb"<Organization_Name>",
+    "fer-v2.xml": rb"<errorDetail>",
+    "fer-v2.xsd": rb"errorDetail",
+}
 RENDERED_RECORDS = 50
 """The number of recent records of each data type on which custom templates are tried."""
 
@@ -48,6 +57,7 @@ async def check_services(app: App) -> list[CheckFinding]:
         *_check_document_defaults(app),
         *await _check_own_codes(app),
         *await _check_booking_services(app),
+        *_check_booking_templates(app),
         *_check_gost_library(),
     ]
 
@@ -220,6 +230,10 @@ async def _check_booking_services(app: App) -> list[CheckFinding]:
     findings = []
     if "fer" not in settings.channels.values():
         return []
+    if settings.channels.get("visit") == "fer" and not settings.fer.hub_url:
+        message = _("the FER address is not configured, so citizens do not see the clinic's cancellations")
+        advice = _("set hub_url under gosuslugi.fer in systems.toml, and restart medmost")
+        findings.append(general_finding("MM-CHECK-FER", message, "warning", advice))
     if settings.fer.hub_url and not settings.fer.system:
         message = _("status updates do not name your system, so FER may reject them")
         advice = _("set system under gosuslugi.fer in systems.toml to the ID that FER has assigned (Rmis_Id)")
@@ -249,6 +263,20 @@ async def _check_booking_services(app: App) -> list[CheckFinding]:
         finally:
             await client.close()
     return findings
+
+
+def _check_booking_templates(app: App) -> list[CheckFinding]:
+    """Warn about an installation's templates that were copied before 0.10.0, even if they were edited."""
+    if "fer" not in app.config.systems.gosuslugi.channels.values():
+        return []
+    folder = app.config.folder / TEMPLATES_DIR
+    message = _("templates/{name} has a form of release 0.9.0 that the schema of FER does not allow")
+    advice = _("delete the file, or repeat your changes in a copy of the built-in one")
+    return [
+        general_finding("MM-CHECK-FER", message.format(name=name), "warning", advice)
+        for name, old_form in _OLD_FER_FORMS.items()
+        if (folder / name).is_file() and re.search(old_form, (folder / name).read_bytes())
+    ]
 
 
 def _check_gost_library() -> list[CheckFinding]:

@@ -16,7 +16,7 @@ routes:
     en: ['Well-formed FER requests from outside `allow`, with no allowed one between them', Three requests]
     ru: ['Корректные запросы КУ ФЭР с адресов вне `allow`, между которыми не было разрешённых', Три запроса]
   '`fer-overload`':
-    en: ['New FER sessions that are rejected as [overload](booking.md#overload). The incident ends within three minutes of the last rejection', 5 minutes]
+    en: ['New FER sessions that are rejected during an [overload](booking.md#overload). The incident ends within three minutes of the last rejection', 5 minutes]
     ru: ['Новые сеансы КУ ФЭР, отклонённые из-за [перегрузки](booking.md#перегрузка). Инцидент завершается в течение трёх минут после последнего отказа', 5 минут]
   '`jobs`':
     en: ['One background job whose statements time out (`MM-STATE-TIMEOUT`). The log names it. The incident also ends after 30 minutes without a timeout', Three failures]

@@ -2,7 +2,7 @@
 
 The process is overloaded while several of the hub's requests wait too long for the database. That signal
 alone comes too late, because citizens book long after their first request. So after an overload, sessions
-are also admitted no faster than their bookings were seen to start.
+are also admitted no faster than their requests were seen to be served.
 """
 
 from __future__ import annotations
@@ -21,30 +21,58 @@ SLOW_TIME_FRACTION: Final = 1 / 5
 """A request is slow if it has waited for the database for this fraction of its response time."""
 MIN_SLOW_REQUESTS: Final = 5
 """Fewer slow requests are no overload, so a quiet service rejects nothing while its database stalls."""
+MAX_RUNNING_QUERIES: Final = 3
+"""The queries that may queue for the read connection. A booking's own reads then wait for only these."""
 MAX_STARTING_CALLS: Final = 8
 """The calls that may queue for the write connection. The outcome of a call then waits for only these."""
 MIN_SAMPLES: Final = 8
-MAX_SAMPLES: Final = 64
+MAX_SAMPLES: Final = 100
 ADMITTED_SHARE: Final = 0.85
 """The share of the measured capacity that is admitted right after an overload."""
 SHARE_GROWTH_PER_SECOND: Final = 0.002
 BURST_SECONDS: Final = 2.0
 COUNT_DECAY_SECONDS: Final = 300.0
-"""The period over which the number of sessions for each call is averaged. Many sessions book nothing."""
+"""The period over which the requests of a session are averaged. Many sessions book nothing."""
+
+
+class _Queue:
+    """A concurrency limit that measures its own capacity whenever it is full."""
+
+    def __init__(self, slots: int) -> None:
+        self._slots = slots
+        self._turns = asyncio.Semaphore(slots)
+        self._samples: deque[tuple[float, bool]] = deque(maxlen=MAX_SAMPLES)  # seconds, and whether served
+        self.arrivals = 0.0
+
+    async def run(self, work: Callable[[], Awaitable[T]], is_served: Callable[[T], bool]) -> T:
+        self.arrivals += 1
+        is_full = self._turns.locked()
+        async with self._turns:
+            started_at = _now()
+            result = await work()
+        if is_full:
+            self._samples.append((_now() - started_at, is_served(result)))
+        return result
+
+    def seconds_for_arrivals(self) -> float:
+        """Return the time that all counted arrivals take by Little's law, or 0 if it is unknown."""
+        served = sum(is_served for _, is_served in self._samples)
+        if served < MIN_SAMPLES:
+            return 0.0
+        return self.arrivals * sum(seconds for seconds, _ in self._samples) / served / self._slots
 
 
 class Admission:
-    """A queue for bookings and cancellations, and a token bucket for sessions that follows its capacity."""
+    """Queues for the hub's requests, and a token bucket for sessions that follows their capacity."""
 
     def __init__(self) -> None:
-        self._slow_at: dict[object, float] = {}  # when each waiting request becomes slow, oldest first
-        self._turns = asyncio.Semaphore(MAX_STARTING_CALLS)
-        self._samples: deque[tuple[float, bool]] = deque(maxlen=MAX_SAMPLES)  # seconds, and whether served
+        self._queries = _Queue(MAX_RUNNING_QUERIES)
+        self._calls = _Queue(MAX_STARTING_CALLS)
+        self._slow_at: dict[object, float] = {}  # when each waiting request becomes slow
         self._overloaded_at: float | None = None
         self._updated_at = -math.inf
         self._tokens = 0.0
         self._sessions = 0.0
-        self._calls = 0.0
 
     def admit(self) -> bool:
         """Return whether a new session may start, and count it if so."""
@@ -53,7 +81,8 @@ class Admission:
         self._updated_at = now
         decay = math.exp(-elapsed / COUNT_DECAY_SECONDS)
         self._sessions *= decay
-        self._calls *= decay
+        self._queries.arrivals *= decay
+        self._calls.arrivals *= decay
         if sum(at <= now for at in self._slow_at.values()) >= MIN_SLOW_REQUESTS:
             self._overloaded_at = now
             return False
@@ -75,29 +104,25 @@ class Admission:
         finally:
             del self._slow_at[key]
 
-    async def in_turn(
+    async def query(self, call: IncomingCall, read: Callable[[], Awaitable[T]]) -> T:
+        """Run a read in its turn."""
+        with self.waiting(call):
+            return await self._queries.run(read, lambda _: True)
+
+    async def start_call(
         self, call: IncomingCall, start: Callable[[], Awaitable[T]], is_served: Callable[[T], bool]
     ) -> T:
-        """Start a booking or cancellation in its turn. Only a full queue reveals the capacity."""
-        self._calls += 1
-        is_full = self._turns.locked()
+        """Start a booking or cancellation in its turn. One that came too late is not served."""
         with self.waiting(call):
-            async with self._turns:
-                started_at = _now()
-                result = await start()
-        if is_full:
-            self._samples.append((_now() - started_at, is_served(result)))
-        return result
+            return await self._calls.run(start, is_served)
 
     def _sessions_per_second(self, now: float) -> float | None:
         """Return the limit for new sessions, or None if no overload has shown what the process can serve."""
-        served = sum(is_served for _, is_served in self._samples)
-        seconds = sum(seconds for seconds, _ in self._samples)
-        if self._overloaded_at is None or served < MIN_SAMPLES or not seconds or self._calls < 1:
+        if self._overloaded_at is None:
             return None
-        calls_per_second = MAX_STARTING_CALLS * served / seconds  # Little's law
+        seconds = max(self._queries.seconds_for_arrivals(), self._calls.seconds_for_arrivals())
         share = ADMITTED_SHARE + SHARE_GROWTH_PER_SECOND * (now - self._overloaded_at)
-        return share * calls_per_second * max(1.0, self._sessions) / self._calls
+        return share * max(1.0, self._sessions) / seconds if seconds else None
 
 
 def _now() -> float:

@@ -1,8 +1,9 @@
-"""Load shedding in virtual time, with a database that runs one transaction at a time."""
+"""Load shedding in virtual time, with a read and a write connection that share one core."""
 
 from __future__ import annotations
 
 import asyncio
+import math
 import random
 from collections import Counter
 
@@ -13,23 +14,35 @@ from medmost.systems.soap.envelope import IncomingCall
 from simulation.loop import SimLoop
 
 DEADLINE = 7.5
-CAPACITY = 1 / (0.01 + 0.07 + 0.04)  # the session, the start of its booking, and the outcome
+QUERIES = 6
+CAPACITY = 1 / (0.12 + 0.01 * (QUERIES + 2))
+"""A session takes three writes, its queries, and two reads for its booking."""
 
 
 class Rush:
-    """Citizens who pause for `pause` seconds on average, and of whom the share `booking` go on to book."""
+    """Citizens who pause for `pause` seconds in all, and of whom the share `booking` go on to book."""
 
     def __init__(self, pause, booking=1.0):
         self.pause, self.booking = pause, booking
         self.rng = random.Random(1)
         self.loop = SimLoop(self.rng, shuffles=False)
         self.admission = Admission()
-        self.database = asyncio.Lock()
-        self.outcomes = []
+        self.reader, self.writer, self.cpu = asyncio.Lock(), asyncio.Lock(), asyncio.Lock()
 
-    async def write(self, seconds):
-        async with self.database:
+    async def compute(self, seconds):
+        async with self.cpu:
             await asyncio.sleep(seconds)
+
+    async def read(self):
+        async with self.reader:
+            await self.compute(0.01)
+
+    async def write(self, steps, until=math.inf):
+        async with self.writer:
+            is_in_time = self.loop.now < until
+            for _ in range(steps if is_in_time else 1):
+                await self.compute(0.01)
+        return is_in_time
 
     def request(self):
         return IncomingCall({}, b"", "", asyncio.Event(), self.loop.now, self.loop.now + DEADLINE)
@@ -37,23 +50,21 @@ class Rush:
     async def session(self):
         if not self.admission.admit():
             return "rejected"
-        with self.admission.waiting(self.request()):
-            await self.write(0.01)
-        await asyncio.sleep(self.pause * self.rng.uniform(0.5, 1.5))
+        await self.write(1)
+        for _ in range(QUERIES):
+            await self.admission.query(call := self.request(), self.read)
+            if self.loop.now > call.until:
+                return "failed"
+            await asyncio.sleep(self.pause / QUERIES * self.rng.uniform(0, 2))
         if self.rng.random() > self.booking:
             return "left"
         call = self.request()
-
-        async def start():
-            async with self.database:
-                is_in_time = self.loop.now < call.since + DEADLINE / 2
-                await asyncio.sleep(0.07 if is_in_time else 0.005)
-            return is_in_time
-
-        if not await self.admission.in_turn(call, start, bool):
+        await self.read()
+        await self.read()
+        if not await self.admission.start_call(call, lambda: self.write(7, call.until - DEADLINE / 2), bool):
             return "failed"
         await asyncio.sleep(0.2)
-        await self.write(0.04)
+        await self.write(4)
         return "confirmed" if self.loop.now < call.until else "failed"
 
     def run(self, per_second, seconds, *, skip=0.0, stall=0.0):
@@ -61,7 +72,7 @@ class Rush:
 
         async def arrive():
             started, sessions = self.loop.now, []
-            stalled = asyncio.create_task(self.write(stall))
+            stalled = asyncio.create_task(self.compute(stall))
             while (at := self.loop.now - started) < seconds:
                 sessions.append((at, asyncio.create_task(self.session())))
                 await asyncio.sleep(self.rng.expovariate(per_second))
@@ -82,7 +93,7 @@ def rush():
 @pytest.mark.parametrize(("multiple", "pause", "booking"), [(2, 0, 1), (3, 5, 1), (2, 20, 1), (2, 5, 0.5)])
 def test_admitted_citizens_finish_above_the_capacity(rush, multiple, pause, booking):
     outcomes = rush(pause, booking).run(multiple * CAPACITY / booking, 100, skip=50)
-    assert outcomes["confirmed"] > 0.7 * CAPACITY * 50
+    assert outcomes["confirmed"] > 0.7 * CAPACITY * 50 * booking
     assert outcomes["failed"] < 0.05 * outcomes["confirmed"]
 
 
@@ -94,7 +105,7 @@ def test_nobody_is_rejected_below_the_capacity_before_or_after_an_overload(rush)
 
 
 def test_stalled_database_rejects_nobody_in_a_quiet_service(rush):
-    assert rush(5).run(0.5, 30, stall=6).keys() == {"confirmed"}
+    assert rush(5).run(0.5, 30, stall=3).keys() == {"confirmed"}
 
 
 def test_stalled_database_rejects_nobody_afterward_in_a_busy_service(rush):

@@ -46,7 +46,7 @@ async def test_requests_that_wait_for_the_database_are_an_overload(tmp_path, mon
     async with booking_env(tmp_path) as (_, hub):
         await hub.identify(ANNA)
         queries = (hub.free_times() for _ in range(5 * admission.MIN_SLOW_REQUESTS))
-        response, *slots = await asyncio.gather(hub.identify(BORIS, session="boris"), *queries)
+        *slots, response = await asyncio.gather(*queries, hub.identify(BORIS, session="boris"))
         assert (response.first("Error_Message"), all(slots)) == (BUSY, True)
 
 

@@ -66,5 +66,6 @@ def assert_start_screen(text: str, printed: str) -> None:
         return [word for word in screen.split() if not re.search(r"/|moskvich|Demo-", word)]
 
     (example,) = examples(text)
-    expected = static_words(example.output)
-    assert static_words(printed)[-len(expected) :] == expected, printed
+    expected = static_words(example.output.rstrip().removesuffix("…"))
+    assert expected
+    assert " ".join(expected) in " ".join(static_words(printed)), printed

@@ -154,12 +154,11 @@ def test_mentioned_error_codes_exist() -> None:
 
 
 # ---------------------------------------------------------------- simulator
-@pytest.mark.parametrize("lang", LANGUAGES)
-def test_simulator_page_lists_flags(lang: str, capsys: pytest.CaptureFixture[str]) -> None:
+def test_developer_page_lists_the_simulators_flags(capsys: pytest.CaptureFixture[str]) -> None:
     with pytest.raises(SystemExit):
         settings_of(["--help"])
     flags = set(re.findall(r"--[a-z-]+", capsys.readouterr().out)) - {"--help"}
-    page = read_text(DOCS / lang / "simulator.md")
+    page = read_text(DOCS / "dev/simulator.md")
     assert set(re.findall(r"^\| `(--[a-z-]+)`", page, re.MULTILINE)) == flags
 
 

@@ -34,6 +34,8 @@ TARGETS: Final = (
     Target("database restored, buffers per statement", "procedure database restored*", 15_000),
     Target("status in a pilot, buffers per statement", "operation status", 15_000),
     Target("clinics connect, buffers per statement", "operation clinics.connect *", 15_000),
+    Target("a request of the hub, buffers per statement", "hub *", 500),  # all schedules take over 700
+    Target("a request of the hub, statements under the global lock", "hub *", 0, counts_statements=True),
     Target("purging 1,000 slots, statements", "procedure purge of 1,000 slots", 50, counts_statements=True),
 )
 

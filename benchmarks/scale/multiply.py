@@ -33,6 +33,8 @@ SHARES: Final = {
 """The share of the pairs by kind and state. A person has 50 pairs, as in Moscow."""
 KINDS: Final = tuple(dict.fromkeys(kind for kind, _ in SHARES))
 CLINICS: Final = 660
+SCHEDULES_PER_PAIR: Final = 55_000 / 2_000_000
+"""The large state has as many open schedules as Moscow."""
 JOURNAL_MONTHS: Final = 35
 LAST_COPY: Final = 10**9
 """The copies of pairs have IDs up to this one. medmost derives its own from the clock, so they are higher."""
@@ -130,9 +132,7 @@ class _Builder:
         self.copy("pair_day")
         self.copy("upcoming_appointment", step=20)
         self.copy("offer", name="name || '.' || k", under="under || '.' || k")
-        self.copy(
-            "record_clinic", organization=f"'1.2.643.5.1.13.13.12.2.77.' || 90000 + ({_PAIR}) % {CLINICS}"
-        )
+        self.copy("record_clinic", organization=_clinic(_PAIR))
         self.copy(
             "document",
             id=row_id,
@@ -140,6 +140,16 @@ class _Builder:
             uid="md5(uid || k)",
             doctor_index=_blind("doctor_index", "k / 10"),
             patient_index=linked_patient,
+        )
+
+    def add_schedules(self) -> None:
+        """Add the schedules of the other clinics to the booking index. They have no pairs."""
+        count = int(self._pairs * SCHEDULES_PER_PAIR)
+        self.run(
+            "INSERT INTO offer (pair, kind, name, under, at, speciality) "
+            f"SELECT {LAST_COPY} - n, 'schedule', 'city-' || n, {_clinic('n')}, {int(self._now) + 30 * DAY}, "
+            f"codes[1 + n / {CLINICS} % cardinality(codes)] FROM generate_series(1, {count}) AS n, "
+            "(SELECT array_agg(DISTINCT speciality) AS codes FROM offer WHERE kind = 'schedule') AS town"
         )
 
     def _rows(self, share: float, days: int) -> str:
@@ -201,6 +211,10 @@ class _Builder:
                 self.run(f"ALTER TABLE {table} ADD PRIMARY KEY USING INDEX {name}")
 
 
+def _clinic(number: str) -> str:
+    return f"'1.2.643.5.1.13.13.12.2.77.' || 90000 + ({number}) % {CLINICS}"
+
+
 def _blind(column: str, number: str) -> str:
     return f"decode(md5({column} || int4send({number})), 'hex')"
 
@@ -215,6 +229,7 @@ def multiply(url: str, pairs: int) -> None:
             builder.run(f"ALTER TABLE {table} SET UNLOGGED")
         with builder.without_indexes():
             builder.copy_pairs()
+            builder.add_schedules()
             builder.add_history()
             builder.add_journal()
         for table in ("pair", "document"):

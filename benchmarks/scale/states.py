@@ -15,7 +15,7 @@ from unittest.mock import patch
 import psycopg
 import structlog
 
-from benchmarks.scale import background, bodies, limits, operations, pages, procedures, queries, town
+from benchmarks.scale import background, bodies, hub, limits, operations, pages, procedures, queries, town
 from benchmarks.scale.case import Case, Phase
 from benchmarks.scale.installation import create_files, opened
 from benchmarks.scale.meter import Meter
@@ -89,6 +89,7 @@ class States:
             browsers = await stack.enter_async_context(pages.signed_in(city))
             cases = [
                 *queries.cases(city),
+                *hub.cases(city),
                 *procedures.cases(city),
                 *operations.cases(city),
                 *pages.cases(city, browsers),

@@ -62,7 +62,7 @@ class WaitReason(DescribedEnum):
     RATE_LIMIT = ("rate", _("the request is waiting for the rate limit"))
     UNANSWERED = (
         "unanswered",
-        _("no response was received, and the record is not visible yet"),
+        _("the write is not confirmed, and its result is not visible yet"),
     )
     ACCEPTED = (
         "accepted",

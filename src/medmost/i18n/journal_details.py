@@ -18,7 +18,7 @@ MAX_LISTED_RECORDS: Final = 3
 _PAIR_SUMMARY: Final = re.compile(r"(\w+) g-?\d+ e-?\d+")
 _HIDDEN_KEYS: Final = frozenset(
     "at act actor seq writer answers correlation ways how claimed ids round profile mapping "
-    "versions step to".split()
+    "versions step to requests".split()
 )
 """Keys that are displayed in other columns or are only useful to programs. Exports contain them."""
 _COUNTED_KEYS: Final = frozenset({"links", "not_applicable", "refused"})

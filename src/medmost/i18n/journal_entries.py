@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Any, Final
 
 import msgspec
@@ -17,12 +17,27 @@ from medmost.i18n.journal_labels import (
     EXPORT_LABELS,
     WRITE_RESULT_LABELS,
 )
+from medmost.i18n.labels import Choices, Label
 from medmost.i18n.names import Lang, Titles, system_name
 
 _WRITE_RESULT: Final = re.compile(r"(?P<side>\w+) (?P<op>create|put|delete) (?P<what>\w+)")
 _PAIR_SUMMARY: Final = re.compile(r"(?P<state>\w+) g(?P<g>-?\d+) e(?P<e>-?\d+)")
 _BLOCKED_STATES: Final = ("invalid", "ambiguous", "quarantined", "refused", "conflict")
 _HIDDEN_KEYS: Final = ("pairs", "side", "read", "new", "conflict")
+_UNASSIGNED_KEYS: Final = ("incident", "links")
+"""Details that can belong to any of an entry's pairs."""
+_NO_REQUEST_LABELS: Final = Choices(
+    {
+        "answer": Label("Affected by the response for another record"),
+        "claim": Label("Checked before sending, not sent"),
+    }
+)
+_UNKNOWN_REQUEST_LABELS: Final = Choices(
+    {
+        "answer": Label("Responses for several records; the journal does not name this record's result"),
+        "claim": Label("Several records were checked; the journal does not say whether this one was sent"),
+    }
+)
 
 
 class HistoryStep(msgspec.Struct, frozen=True, kw_only=True):
@@ -47,7 +62,12 @@ def record_history(
     entries: Sequence[Mapping[str, Any]], pair: int, lang: Lang, field_name: FieldName = lambda _, name: name
 ) -> list[HistoryStep]:
     """Return a record's history, newest entry first. Each step includes its correlation ID."""
-    return [_step(entry, str(pair), lang, field_name) for entry in reversed(entries)]
+    own_ids = {
+        _correlation_id(entry, str(pair))
+        for entry in entries
+        if not _is_batch(entry) or str(pair) in entry.get("ways", {})
+    }
+    return [_step(entry, str(pair), own_ids, lang, field_name) for entry in reversed(entries)]
 
 
 def copy_removed_at(entries: Sequence[Mapping[str, Any]], pair: int) -> float | None:
@@ -62,12 +82,73 @@ def copy_removed_at(entries: Sequence[Mapping[str, Any]], pair: int) -> float | 
     return removed_at
 
 
-def _step(entry: Mapping[str, Any], pair: str, lang: Lang, field_name: FieldName) -> HistoryStep:
+def _correlation_id(entry: Mapping[str, Any], pair: str) -> str:
+    return str(entry.get("correlation") or entry.get("ways", {}).get(pair, ""))
+
+
+def _request_counts(entry: Mapping[str, Any]) -> Mapping[str, int] | None:
+    """Return the number of requests with each outcome, or None if the entry is not about requests."""
+    counts: Mapping[str, int] | None = entry.get("answers")
+    return {"claimed": entry["claimed"]} if "claimed" in entry else counts
+
+
+def _is_batch(entry: Mapping[str, Any]) -> bool:
+    """Return whether an entry is about the requests of several pairs, whose correlation IDs it may show."""
+    counts = _request_counts(entry)
+    if counts is None:
+        return False
+    pairs = {*entry.get("pairs", ()), *entry.get("requests", ())}
+    return len(pairs) > 1 or sum(counts.values()) > 1
+
+
+def _own_outcome(entry: Mapping[str, Any], counts: Mapping[str, int], pair: str) -> str | None:
+    """Return the outcome of a pair's request, an empty string if it had none, or None if that is unknown.
+
+    Releases before 0.11.0 only counted the outcomes.
+    """
+    if "requests" in entry:
+        return str(entry["requests"].get(pair, ""))
+    total = sum(counts.values())
+    if not total:
+        return ""
+    had_request = total == len(entry.get("pairs", ())) or pair in entry.get("ways", {})
+    return next(iter(counts)) if had_request and len(counts) == 1 else None
+
+
+def _own_action(entry: Mapping[str, Any], pair: str, lang: Lang) -> tuple[str, bool]:
+    """Return the description of an entry for one of its pairs, and whether that pair's write succeeded."""
+    counts = _request_counts(entry)
+    if counts is None:
+        return action_name(entry, lang), False
+    outcome = _own_outcome(entry, counts, pair)
+    if not outcome:
+        labels = _UNKNOWN_REQUEST_LABELS if outcome is None else _NO_REQUEST_LABELS
+        return labels[lang][entry["act"]], False
+    return action_name({**entry, "answers": [outcome]}, lang), outcome.endswith(" ok")
+
+
+def _own_details(entry: Mapping[str, Any], lang: Lang, field_name: FieldName) -> list[tuple[str, str]]:
+    """Return an entry's details. An incident that may be another record's is marked as such."""
+    is_shared = len(entry.get("pairs", ())) > 1
+    hidden = (*_HIDDEN_KEYS, *_UNASSIGNED_KEYS) if is_shared else _HIDDEN_KEYS
+    lines = details(
+        {name: value for name, value in entry.items() if name not in hidden}, lang, field_name, {}
+    )
+    if is_shared and entry.get("incident"):
+        label = Label("code for this or another record of the same step").text(lang)
+        lines.append((label, str(entry["incident"])))
+    return lines
+
+
+def _step(
+    entry: Mapping[str, Any], pair: str, own_ids: Collection[str], lang: Lang, field_name: FieldName
+) -> HistoryStep:
     if fields := entry.get("changed_fields", {}).get(pair):
         entry = {**entry, "fields": fields}
     summary = _PAIR_SUMMARY.match(str(entry.get("pairs", {}).get(pair, "")))
     state = summary["state"] if summary else ""
-    write_succeeded = any(" ok" in result for result in entry.get("answers", {}))
+    what, write_succeeded = _own_action(entry, pair, lang)
+    correlation_id = _correlation_id(entry, pair)
     tone = (
         "manual"
         if entry.get("actor")
@@ -79,15 +160,13 @@ def _step(entry: Mapping[str, Any], pair: str, lang: Lang, field_name: FieldName
     )
     return HistoryStep(
         at=entry["at"],
-        what=action_name(entry, lang),
+        what=what,
         who=str(entry.get("actor", "")),
         state=PAIR_STATE_LABELS[lang].get(state, state),
         versions=_versions(summary, lang) if summary else "",
         tone=tone,
-        correlation_id=str(entry.get("correlation") or entry.get("ways", {}).get(pair, "")),
-        more=details(
-            {name: value for name, value in entry.items() if name not in _HIDDEN_KEYS}, lang, field_name, {}
-        ),
+        correlation_id=correlation_id if correlation_id in own_ids else "",
+        more=_own_details(entry, lang, field_name),
     )
 
 

@@ -156,9 +156,11 @@ WRITE_RESULT_LABELS: Final = Choices(
         "nothing": Label("not received, retrying"),
         "ok": Label("accepted"),
         "other": Label("another record returned"),
+        "outdated": Label("not sent, the record's format has changed"),
         "refused": Label("rejected"),
-        "seen": Label("already present"),
+        "seen": Label("checked by reading the record"),
         "twin": Label("duplicate record exists"),
+        "unready": Label("not sent, the document is not ready"),
         "wait": Label("failed, will retry"),
     }
 )

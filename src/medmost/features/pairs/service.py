@@ -250,7 +250,7 @@ def _card_fields(tx: Transaction, app: App, row: PairRow, include_values: bool) 
             _delivery(delivery, row.pair, include_values)
             for delivery in deliveries.of_pairs(tx, [row.pair.id]).values()
         ],
-        "story": [orjson.loads(entry) for entry in journal.pair_history(tx, row.pair.id)],
+        "story": [orjson.loads(entry) for entry in journal.pair_history(tx, row.pair.id, latest=True)],
         "history": _history(row.pair, app.context.kind(row.pair.kind)) if include_values else [],
     }
 

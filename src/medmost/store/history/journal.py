@@ -411,13 +411,15 @@ def pair_version(tx: Transaction, pair: int) -> str:
     return ".".join(str(number) for number in tx.execute(query, (pair,)).fetchone())
 
 
-def pair_history(tx: Transaction, pair: int, limit: int = 200) -> list[str]:
-    """Return the entries about a pair, oldest first."""
+def pair_history(tx: Transaction, pair: int, limit: int = 200, *, latest: bool = False) -> list[str]:
+    """Return the first or the `latest` entries about a pair, oldest first."""
+    order = "at DESC, seq DESC" if latest else "at"
     query = (
         "SELECT entry FROM journal JOIN journal_pair AS named USING (writer, seq) "
-        "WHERE named.pair = ? ORDER BY at LIMIT ?"
+        f"WHERE named.pair = ? ORDER BY {order} LIMIT ?"
     )
-    return [row[0] for row in tx.execute(query, (pair, limit))]
+    entries = [row[0] for row in tx.execute(query, (pair, limit))]
+    return entries[::-1] if latest else entries
 
 
 def first_entry_at(tx: Transaction) -> float | None:

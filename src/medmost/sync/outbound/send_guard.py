@@ -31,7 +31,7 @@ from medmost.sync.outbound.send import OutboundRequest
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.first_copies import awaits_clinic
 from medmost.sync.pairs.planning import plan_pair
-from medmost.sync.pairs.unit_of_work import UnitOfWork
+from medmost.sync.pairs.unit_of_work import UnitOfWork, listed_requests
 from medmost.sync.pairs.working_set import WorkingSet
 
 
@@ -124,7 +124,8 @@ def _renew_leases(tx: Transaction, context: Context, requests: Sequence[Outbound
             work.dirty.add(request.pair)
         renewed.add(request.pair)
     if renewed:
-        finish(work, side=requests[0].side.value, claimed=len(renewed))
+        listed = listed_requests(work, dict.fromkeys(renewed, "claimed"))
+        finish(work, side=requests[0].side.value, claimed=len(renewed), **listed)
     return renewed
 
 

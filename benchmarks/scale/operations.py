@@ -119,6 +119,8 @@ CALLS: Final = (
     Call("notices.silence.end", None, [response("notices.silence", minutes=1)], place=0),
     Call("pairs.list"),
     Call("pairs.list withheld", state="withheld"),
+    Call("pairs.list outdated", state="outdated"),
+    Call("pairs.list conflict", state="conflict"),
     Call("pairs.name", pairs=[s.RECORD]),
     Call("pairs.describe", pairs=[s.RECORD]),
     Call("pairs.card", pair=s.RECORD, values=True),

@@ -140,7 +140,8 @@ async def test_routine_work_scans_no_growing_table(
     for name in ("status", "counts", "shift.show", "clinics.activity"):
         await large.operate(name)
     scans_by_job["status"] = large.scans()
-    await list_pairs(large.app, ListPairs())
+    for state in (None, "outdated", "conflict"):
+        await list_pairs(large.app, ListPairs(state=state))
     await list_causes(large.app, ListCauses())
     scans_by_job["review list"] = large.scans()
     for filters in (

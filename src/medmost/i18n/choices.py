@@ -23,9 +23,10 @@ PAIR_STATE_LABELS: Final = Choices(
         "withheld": Label("withheld from the patient"),
         "closed": Label("closed"),
         "insurance": Label("FERZL differs"),
+        "outdated": Label("outdated copies on display"),
     }
 )
-"""The states of a pair, and the `insurance` filter of the review list."""
+"""The states of a pair, and the other filters of the review list."""
 
 CONFLICT_STATE_LABELS: Final = Choices(
     {
@@ -184,6 +185,10 @@ ADVICE_LABELS: Final = Choices(
         ),
         "gap": Label(
             "These records are sent without a missing or unusable value. The clinic can correct it."
+        ),
+        "outdated": Label(
+            "Gosuslugi shows an earlier or wrong version of these records. A record's page shows why, and "
+            "the system's last response."
         ),
         "withheld": Label(
             "These records are restricted, a doctor must communicate them in person, or their clinic is "

@@ -9,6 +9,7 @@ from typing import Any
 import pytest
 
 from medmost.dispatch import run
+from medmost.domain.errors import Transient
 from medmost.features.citizen.schemas import DecideReport
 from medmost.features.tasks.schemas import RefGroup, ShowLetter, ShowTask, WriteLetter
 from medmost.store.backends.postgresql import PostgresqlDatabase
@@ -61,6 +62,19 @@ async def hold(clinic: Clinic, ref: str, oid: str, error: dict[str, str], number
 async def deliver(clinic: Clinic, ref: str, oid: str, number: str = FIRST) -> None:
     await hold(clinic, ref, oid, {}, number)
     assert clinic.has_sent(ref)
+
+
+def fail_results(clinic: Clinic, text: str) -> None:
+    """Make Gosuslugi respond with status 500 to the writes of the results that contain a text."""
+
+    def fail(doc: Any) -> bool:
+        if text not in str(doc):
+            return False
+        error = Transient("MM-SYS-DOWN", "статус 500", "status 500")
+        error.explanation = ("500", "Internal error")
+        raise error
+
+    clinic.env.gosuslugi.reject_writes("result", when=fail)
 
 
 async def letter(clinic: Clinic, task: str, recipient: str = "") -> list[RefGroup]:

@@ -198,7 +198,11 @@ def pairs_list(
     json: Json = False,
     kind: Kind = None,
     state: Annotated[
-        str | None, typer.Option(help="ambiguous, quarantined, refused, invalid, foreign, gap, withheld …")
+        str | None,
+        typer.Option(
+            help="ambiguous, quarantined, refused, invalid, conflict, foreign, gap, withheld, outdated, "
+            "behind …"
+        ),
     ] = None,
     limit: Annotated[int, typer.Option(help="maximum number of results")] = 200,
     clinic: Clinic = None,

@@ -18,7 +18,20 @@ GAP = "gap"
 """A pseudo-state for list filters. It selects the records that are synchronized without some value."""
 INSURANCE = "insurance"
 """A pseudo-state for list filters. It selects the policies on which ФЕРЗЛ and EMIAS disagree."""
-LIST_STATES = ("quarantined", "ambiguous", "refused", "invalid", INSURANCE, "foreign", GAP, "withheld")
+OUTDATED = "outdated"
+"""A pseudo-state for list filters. It selects the outdated copies that the overview counts."""
+LIST_STATES = (
+    "quarantined",
+    "ambiguous",
+    "refused",
+    "invalid",
+    INSURANCE,
+    "foreign",
+    GAP,
+    "withheld",
+    OUTDATED,
+    "conflict",
+)
 """The states by which the API filters the list of pairs."""
 
 

@@ -33,6 +33,7 @@ from medmost.features.pairs.schemas import (
     GAP,
     INSURANCE,
     MANUAL_REVIEW_STATES,
+    OUTDATED,
     Card,
     CardSide,
     FindPairs,
@@ -53,7 +54,7 @@ from medmost.mapping.invalid_values import wire_value
 from medmost.operations.viewer import disclose
 from medmost.store.channels import policy_checks
 from medmost.store.history import journal
-from medmost.store.records import causes, deliveries, gaps, pairs
+from medmost.store.records import causes, deliveries, gaps, outdated_copies, pairs
 from medmost.store.records.conflicts import get_open
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
@@ -80,6 +81,16 @@ async def list_pairs(app: App, request: ListPairs) -> list[PairSummary]:
             ids = policy_checks.differing(tx, after, limit, record_filter) if POLICY in kinds else []
         elif request.state == GAP:
             ids = gaps.pair_ids(tx, kinds, limit, after, record_filter)
+        elif request.state == OUTDATED:
+            ids = outdated_copies.page(
+                tx,
+                [kind for kind in kinds if app.context.kind(kind).personal],
+                app.context.clock.now(),
+                record_filter,
+                is_reachable=app.engine.reachable[Side.GOSUSLUGI],
+                after=after,
+                limit=limit,
+            )
         elif causes.STATES.issuperset(states):
             ids = causes.page(tx, kinds, states, record_filter, after=after, limit=limit)
         else:
@@ -89,8 +100,8 @@ async def list_pairs(app: App, request: ListPairs) -> list[PairSummary]:
             if request.state
             else suspended.withheld_ids(tx, app, kinds, record_filter, after=after, limit=limit)
         )
-        rows = pairs.by_ids(tx, app.context.cipher, sorted({*ids, *withheld})[:limit]).values()
-        lines = [pair_line(app, row, request.values) for row in rows]
+        rows = pairs.by_ids(tx, app.context.cipher, sorted({*ids, *withheld})[:limit])
+        lines = [pair_line(app, rows[id_], request.values) for id_ in sorted(rows)]  # the last is the cursor
         return [
             structs.replace(line, hold=suspended.REASON) if line.pair in withheld else line for line in lines
         ]

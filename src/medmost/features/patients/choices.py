@@ -16,6 +16,9 @@ _CONSENT: Final = Label(
 _AUTOMATIC: Final = Label("No action is needed. Sending continues automatically.")
 _CORRECTION: Final = Label("An operator asks the clinic to correct the record, which is then sent again.")
 _COPY: Final = Label("The citizen can request the record at the clinic.")
+_ASK_SUPPORT: Final = Label(
+    "Sending is retried. An operator sends the error on the record's page to the system's support."
+)
 _EXPLANATIONS: Final = {
     **{name: (cause.label, cause.advice) for name, cause in CAUSES.items()},
     "invalid": (CAUSES["invalid"].label, _CORRECTION),
@@ -42,12 +45,8 @@ _EXPLANATIONS: Final = {
         Label("An operator checks why that record is held."),
     ),
     "delayed": (Label("a system is not responding"), _AUTOMATIC),
-    "failing": (
-        Label("the system responds to this record with an error"),
-        Label(
-            "Sending is retried. An operator sends the error on the record's page to the system's support."
-        ),
-    ),
+    "failing": (Label("the system responds to this record with an error"), _ASK_SUPPORT),
+    "failing_correction": (Label("the system responds to the correction with an error"), _ASK_SUPPORT),
     "registry": (Label("awaiting registration in REMD"), _AUTOMATIC),
     "no_remd_address": (
         Label("the REMD address is not configured"),
@@ -100,6 +99,7 @@ def page_of(code: str) -> str:
     """Return the page on which staff can end a cause, or an empty string if no action is needed."""
     pages = {
         "suspended": "/tasks?cause=link",
+        "failing_correction": "/tasks?cause=outdated",
         "unsigned": "/documents",
         "paused": "/stages",
         "waiting": "/stages",

@@ -8,6 +8,7 @@ from typing import Final
 
 from medmost.app import App
 from medmost.domain.reasons import Reason, reasons_of
+from medmost.domain.visibility import is_on_display
 from medmost.features.common.disconnected_clinics import connection_tables
 from medmost.features.patients import store
 from medmost.features.patients.choices import explanation, page_of
@@ -42,9 +43,12 @@ async def explain_coverage(app: App) -> Coverage:
         counts = Counter(cause for __, cause in sample.invisible if cause)
         others = [pair for pair, cause in sample.invisible if not cause]
         weights = _representatives(others)
-        rows = list(pairs.by_ids(tx, app.context.cipher, weights).values())
-        for pair, cause in explain_causes(app, WorkingSet(tx, app.context), rows, sync_status).items():
-            counts[cause.code if cause else "coming"] += weights[pair]
+        rows = pairs.by_ids(tx, app.context.cipher, weights)
+        work = WorkingSet(tx, app.context)
+        for pair, cause in explain_causes(app, work, list(rows.values()), sync_status).items():
+            code = cause.code if cause else "coming"
+            is_correction = code == "failing" and is_on_display(rows[pair].pair)
+            counts["failing_correction" if is_correction else code] += weights[pair]
         has_disconnected = any(table.has_disconnected for table in connection_tables(tx, app).values())
         withheld = sample.withheld if has_disconnected else []
         if waiting := _count_waiting(tx, app, withheld):

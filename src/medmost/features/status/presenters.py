@@ -32,8 +32,11 @@ from medmost.logging import mask
 from medmost.operations.base import Attention
 from medmost.operations.results import Coverage, DisconnectedClinics, InvisibleRecords
 
-REVIEW_STATES: Final = ("conflict", "invalid", "ambiguous", "quarantined", "refused")
-"""The pair states that need an operator's decision."""
+REVIEW_FILTERS: Final = {
+    "conflict": "in_conflict",  # the filter `conflict` has a row for each field, whatever the pair's state
+    **{state: state for state in ("invalid", "ambiguous", "quarantined", "refused")},
+}
+"""The pair states that need an operator's decision, and the filter of the task list for each."""
 
 
 EXCLUDED_STATES: Final = ("no_consent", "foreign", "withheld")
@@ -87,7 +90,7 @@ class KindView(msgspec.Struct, frozen=True, kw_only=True):
     connecting: bool
     is_under_review: bool
     has_disconnected: bool
-    held: list[tuple[str, str, int]]  # state, label, count
+    held: list[tuple[str, str, int]]  # page, label, count
     held_sum: int
     aside: int
     freshness: str
@@ -113,6 +116,7 @@ class View(msgspec.Struct, frozen=True, kw_only=True):
     channels: list[Connection]
     kinds: list[KindView]
     deliveries: list[tuple[str, str, int]]
+    failed_deliveries: int
     decided: str
     concerns: list[Concern]
     reasons: list[str]
@@ -173,6 +177,7 @@ def build_overview(
         deliveries=[
             (name, DELIVERY_COUNT_LABELS[lang][name], getattr(status.deliveries, name)) for name in DELIVERIES
         ],
+        failed_deliveries=status.deliveries.dead,
         decided=format_number(status.decided_conflicts, lang),
         concerns=current_concerns,
         # An outage is already listed in `concerns`.
@@ -252,7 +257,7 @@ def _mission_figures(status: Status, coverage: Coverage, role: str, lang: Lang) 
             format_number(tasks.outdated_copies, lang),
             Label("not yet corrected or withdrawn").text(lang),
             "bad" if tasks.outdated_copies else "",
-            "/tasks" if tasks.outdated_copies else "",
+            "/tasks?cause=outdated" if tasks.outdated_copies else "",
         ),
         Figure(
             "review",
@@ -353,8 +358,8 @@ def _kind_view(
     in_sync = status.level
     exchanged = _exchanged(status)
     held = [
-        (state, PROBLEM_LABELS[lang][state], getattr(status, state))
-        for state in REVIEW_STATES
+        (f"/tasks?cause={cause}&kind={name}", PROBLEM_LABELS[lang][state], getattr(status, state))
+        for state, cause in REVIEW_FILTERS.items()
         if getattr(status, state)
     ]
     return KindView(

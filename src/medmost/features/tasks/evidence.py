@@ -34,10 +34,11 @@ class RecordList(NamedTuple):
 
 _PAIR_FILTERS: Final = ("quarantined", "ambiguous", "refused", "invalid", "insurance", "foreign")
 RECORD_LISTS: Final = {
-    **{state: RecordList("waiting", state) for state in (*_PAIR_FILTERS, "gap", "withheld")},
+    **{state: RecordList("waiting", state) for state in (*_PAIR_FILTERS, "gap", "withheld", "outdated")},
     **{state: RecordList("conflicts", state) for state in ("resolved", "decided", "void")},
     **{state: RecordList("reports", state) for state in ("confirmed", "rejected")},
     "held": RecordList("waiting"),
+    "in_conflict": RecordList("waiting", "conflict"),
     "conflict": RecordList("conflicts", "open"),
     "report": RecordList("reports", "open"),
     "dead": RecordList("dead"),
@@ -47,6 +48,8 @@ RECORD_LISTS: Final = {
 RECORD_FILTER_LABELS: Final = Choices(
     {
         "held": Label("all held records"),
+        "outdated": Label("outdated copies on display"),
+        "in_conflict": Label("records that a conflict holds"),
         "gap": Label("records sent with a gap"),
         "withheld": Label("records withheld from the patient"),
         "accepted": Label("accepted as they are"),
@@ -57,7 +60,7 @@ RECORD_FILTER_LABELS: Final = Choices(
         "rejected": Label("rejected reports"),
     }
 )
-"""The filters that have no tasks."""
+"""The filters that are not the cause of a task."""
 REPORT_LABELS: Final = {
     "report_topic_labels": Choices(
         {"error": Label("error in a record"), "not_mine": Label("not their record")}

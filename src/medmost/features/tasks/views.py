@@ -105,6 +105,13 @@ def _own(user: SignedInUser, tasks: list[Task]) -> list[Task]:
     return [task for task in tasks if is_for(user.role, task.parties)]
 
 
+def _has_cause(task: Task, cause: str | None) -> bool:
+    """Return whether a task belongs above the records that the `cause` filter lists."""
+    if cause == "outdated":
+        return task.exposed > 0
+    return cause is None or ("conflict" if cause == "in_conflict" else cause) in task.causes
+
+
 async def _list_page(
     request: WebRequest, ports: ConsolePorts, error: MedmostError | None = None, **entered: str
 ) -> Response[str]:
@@ -119,9 +126,7 @@ async def _list_page(
     tasks = await ports.run(ListTasks(**to_operation_fields(request, query)))
     present = {cause, *(name for task in tasks for name in task.causes)}
     tasks = [
-        task
-        for task in tasks
-        if cause in (None, *task.causes) and (kind in (None, *task.kinds) or not task.kinds)
+        task for task in tasks if _has_cause(task, cause) and (kind in (None, *task.kinds) or not task.kinds)
     ]
     own = tasks if cause else _own(current_user(request), tasks)
     return render_screen(

@@ -1,4 +1,4 @@
-"""Counts the copies for which `domain.visibility.shows_outdated_copy` is true, without reading every pair.
+"""Finds the copies for which `domain.visibility.shows_outdated_copy` is true, without reading every pair.
 
 Each part of that rule has an index: `pair_cause.outdated`, `delivery.replaces_copy` and the open conflicts.
 """
@@ -6,12 +6,13 @@ Each part of that rule has an index: `pair_cause.outdated`, `delivery.replaces_c
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Final
+from typing import Any, Final
 
 from medmost.domain.record import Side
 from medmost.domain.wait_reasons import WaitReason
 from medmost.store import settings
 from medmost.store.controls import held_changes, stages
+from medmost.store.filters import RecordFilter
 from medmost.store.records.set_aside import IS_SET_ASIDE
 from medmost.store.transaction import Transaction
 
@@ -32,19 +33,55 @@ _IS_HELD_BY_CONFLICT: Final = (
 
 def count(tx: Transaction, personal_kinds: Sequence[str], now: float, *, is_reachable: bool) -> int:
     """Return the number of outdated copies. `is_reachable` specifies whether Gosuslugi responds."""
+    parts = _parts(personal_kinds, _open_kinds(tx, personal_kinds, is_reachable=is_reachable), now)
+    query = " UNION ALL ".join(f"SELECT COUNT(*) FROM (SELECT {rows}) AS part" for rows, _ in parts)
+    return sum(row[0] for row in tx.execute(query, [value for _, values in parts for value in values]))
+
+
+def page(
+    tx: Transaction,
+    personal_kinds: Sequence[str],
+    now: float,
+    chosen: RecordFilter,
+    *,
+    is_reachable: bool,
+    after: int,
+    limit: int,
+) -> list[int]:
+    """Return the next IDs of the pairs that `count` counts. Each statement follows one index in order."""
+    open_kinds = _open_kinds(tx, personal_kinds, is_reachable=is_reachable)
+    where, filter_values = chosen.where("item.pair")
+    ids = []
+    for kind in personal_kinds:
+        for rows, values in _parts([kind], open_kinds, now):
+            query = f"SELECT {rows} AND pair > ? {where} ORDER BY pair LIMIT ?"
+            ids += [row[0] for row in tx.execute(query, (*values, after, *filter_values, limit))]
+    return sorted(ids)[:limit]
+
+
+def _open_kinds(tx: Transaction, kinds: Sequence[str], *, is_reachable: bool) -> list[str]:
+    """Return the kinds that are being sent to Gosuslugi now."""
     is_sending = is_reachable and Side.GOSUSLUGI not in settings.paused_systems(tx)
-    open_kinds = list(stages.defer_stages(tx)().open_kinds(personal_kinds)) if is_sending else []
-    personal = f"kind IN ({_placeholders(personal_kinds)})"
-    query = (
-        f"SELECT COUNT(*) FROM pair_cause WHERE outdated = 1 AND {personal} "
-        f"UNION ALL SELECT COUNT(*) FROM delivery AS item WHERE replaces_copy = 1 AND {personal} "
+    return list(stages.defer_stages(tx)().open_kinds(kinds)) if is_sending else []
+
+
+def _parts(kinds: Sequence[str], open_kinds: Sequence[str], now: float) -> list[tuple[str, list[Any]]]:
+    """Return a query for the pairs of each index, without SELECT, and its parameters. No pair is in two."""
+    personal = f"kind IN ({_placeholders(kinds)})"
+    undelivered = (
+        f"pair FROM delivery AS item WHERE replaces_copy = 1 AND {personal} "
         f"AND (first_at <= ? OR kind NOT IN ({_placeholders(open_kinds)}) OR {_IS_OBSTRUCTED}) "
-        f"AND {_IS_UNLISTED} AND NOT {IS_SET_ASIDE} "
-        f"UNION ALL SELECT COUNT(DISTINCT pair) FROM conflict AS item WHERE state = 'open' AND {personal} "
+        f"AND {_IS_UNLISTED} AND NOT {IS_SET_ASIDE}"
+    )
+    in_conflict = (
+        f"DISTINCT pair FROM conflict AS item WHERE state = 'open' AND {personal} "
         f"AND {_IS_UNLISTED} AND {_IS_HELD_BY_CONFLICT}"
     )
-    values = [*personal_kinds, *personal_kinds, now - GRACE_SECONDS, *open_kinds, *personal_kinds]
-    return sum(row[0] for row in tx.execute(query, values))
+    return [
+        (f"pair FROM pair_cause AS item WHERE outdated = 1 AND {personal}", [*kinds]),
+        (undelivered, [*kinds, now - GRACE_SECONDS, *open_kinds]),
+        (in_conflict, [*kinds]),
+    ]
 
 
 def count_held(tx: Transaction, selection: held_changes.Selection) -> int:

@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
+from typing import Any
+
 import pytest
 
 from medmost.dispatch import run
 from medmost.domain.record import Pair, SideState
 from medmost.domain.states import Presence
 from medmost.domain.visibility import shows_outdated_copy
+from medmost.features.pairs.schemas import ListPairs
+from medmost.features.patients.coverage import explain_coverage
 from medmost.features.patients.schemas import ShowPatient
 from medmost.features.stages.schemas import SetPause
 from medmost.features.status.collect import status
@@ -17,13 +21,26 @@ from medmost.store.controls import safety_stops
 from medmost.store.records import pairs
 from support.memory.app import mappings
 from support.memory.clinic import KINDS, Clinic
-from support.memory.tasks import BAD_TIME, NORTH, both_databases, clinic, deliver, edit_result, hold
+from support.memory.tasks import (
+    BAD_TIME,
+    NORTH,
+    SOUTH,
+    both_databases,
+    clinic,
+    deliver,
+    edit_result,
+    fail_results,
+    hold,
+)
 
 __all__ = ["clinic"]
 
 
 async def counted(clinic: Clinic) -> int:
-    return (await status(clinic.env.engine)).tasks.outdated_copies
+    """Return the overview's count, after checking that its list has as many records."""
+    count = (await status(clinic.env.engine)).tasks.outdated_copies
+    assert len(await run(clinic.app, ListPairs(state="outdated"))) == count
+    return count
 
 
 async def displayed(clinic: Clinic) -> list[str]:
@@ -55,6 +72,36 @@ async def test_pause_counts_changed_copies_at_once_but_no_missing_ones(clinic: C
     await run(clinic.app, SetPause(paused=False, kind=paused))
     await clinic.sync()
     assert await counted(clinic) == 0
+
+
+@both_databases
+async def test_list_of_outdated_copies_has_pages_and_filters(clinic: Clinic) -> None:
+    for ref, oid in (("a", NORTH), ("current", NORTH), ("b", SOUTH), ("c", NORTH)):
+        await deliver(clinic, ref, oid)
+    await run(clinic.app, SetPause(paused=True, kind="result"))
+    await edit_result(clinic, "a", conclusion="Исправлено")
+    await edit_result(clinic, "b", conclusion="Исправлено", **BAD_TIME)  # has a task and a delivery
+    await edit_result(clinic, "c", conclusion="Исправлено")
+
+    async def listed(**filters: Any) -> list[str | None]:
+        return [row.emias.ref for row in await run(clinic.app, ListPairs(state="outdated", **filters))]
+
+    first = await run(clinic.app, ListPairs(state="outdated", limit=1))
+    assert (await counted(clinic), await listed(limit=2)) == (3, ["a", "b"])
+    assert await listed(after=first[0].pair) == ["b", "c"]
+    assert (await listed(clinic=NORTH), await listed(kind="policy")) == (["a", "c"], [])
+
+
+async def test_overview_links_failing_corrections_to_the_list(clinic: Clinic) -> None:
+    await deliver(clinic, "a", NORTH)
+    fail_results(clinic, "Проба")
+    await hold(clinic, "new", NORTH, {})
+    await edit_result(clinic, "a", conclusion="Исправлено")
+    causes = (await explain_coverage(clinic.app)).causes
+    assert {(cause.code, cause.count, cause.page) for cause in causes} == {
+        ("failing", 1, ""),
+        ("failing_correction", 1, "/tasks?cause=outdated"),
+    }
 
 
 async def test_unobstructed_correction_is_counted_after_a_minute(clinic: Clinic) -> None:

@@ -289,6 +289,7 @@ async def test_breaker_pauses_a_dead_system(side) -> None:
     error = await capture_error(http)
     assert isinstance(error, Transient)
     assert (error.code, error.arrived, error.retry_after) == ("MM-SYS-BREAKER", False, 5)
+    assert error_mapping.root_cause(error).code == "MM-SYS-UNREACHABLE"
     assert len(script.requests) == 10
     assert http.limits.state() == "open"
 

@@ -37,6 +37,7 @@ class MedmostError(Exception):
     # The system's own error code and text, if it explained a failure. The text may quote a record, so it is
     # never logged.
     explanation: tuple[str, str] | None = None
+    http_status: int | None = None  # of a response that reports a failure of the server
 
     def __init__(self, code: str, ru: Message | str, en: str | None = None) -> None:
         if isinstance(ru, Message):

@@ -53,6 +53,17 @@ class TimedOut(Transient):
     """A request that the system or its gateway (status 504) did not complete in time."""
 
 
+class BreakerOpen(Transient):
+    """A request that the circuit breaker did not admit, because of an earlier failure."""
+
+    last_failure: MedmostError | None = None
+
+
+def root_cause(error: MedmostError) -> MedmostError:
+    """Return the failure that keeps a circuit breaker open, or else the error itself."""
+    return (error.last_failure or error) if isinstance(error, BreakerOpen) else error
+
+
 def system_title(side: Side | Message) -> Message:
     """Return the display name of the system on `side`. A federal service passes its own name instead."""
     return side if isinstance(side, Message) else SYSTEM_NAMES[side]
@@ -73,12 +84,7 @@ def error_for_status(
         return rate_limit_error(side, retry_after)
     # Some systems use status 500 even for version conflicts, so a recognized error code takes precedence.
     if status in (408, 425) or (status >= 500 and remote_error.means is None):
-        error_class = {502: BadGateway, 503: ServiceUnavailable, 504: TimedOut}.get(status, Transient)
-        return error_class(
-            "MM-SYS-DOWN",
-            _("{reason} failed with status {status}").format(reason=message, status=status),
-            retry_after=retry_after,
-        )
+        return server_error(side, status, retry_after)
     if status < 400:
         return invalid_response_error(side, _("unexpected response status {status}").format(status=status))
     if remote_error.means == "wait":
@@ -208,14 +214,28 @@ def after_write(side: Side) -> Iterator[None]:
         raise lost_response_error(side, error.code) from None
 
 
-def breaker_open_error(side: Side, seconds: float) -> Transient:
+def server_error(side: Side, status: int, retry_after: float | None = None) -> Transient:
+    """Return the error for a status that reports a failure of the system or its gateway."""
+    error_class = {502: BadGateway, 503: ServiceUnavailable, 504: TimedOut}.get(status, Transient)
+    error = error_class(
+        "MM-SYS-DOWN",
+        _("{reason} failed with status {status}").format(reason=SYSTEM_NAMES[side], status=status),
+        retry_after=retry_after,
+    )
+    error.http_status = status
+    return error
+
+
+def breaker_open_error(side: Side, seconds: float, last_failure: MedmostError | None = None) -> Transient:
     """Return the error for a request that was not sent because the circuit breaker is open."""
-    return Transient(
+    error = BreakerOpen(
         "MM-SYS-BREAKER",
         _("calls to {system} are paused after failures").format(system=system_title(side)),
         retry_after=seconds,
         arrived=False,
     )
+    error.last_failure = last_failure
+    return error
 
 
 def local_limit_error(side: Side | Message) -> Transient:

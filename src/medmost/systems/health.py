@@ -7,6 +7,7 @@ from collections.abc import Awaitable
 from medmost.domain.errors import MedmostError
 from medmost.systems.clock_skew import RemoteClock
 from medmost.systems.contract import Health
+from medmost.systems.error_mapping import root_cause
 from medmost.systems.http.client import HttpClient
 from medmost.systems.http.client_certificates import days_left
 from medmost.systems.http.repeats import without_repeats
@@ -73,4 +74,6 @@ def _log_probe_failure(system: str, error: MedmostError) -> None:
         from medmost.logging import configure
 
         configure(json=False)
-    structlog.get_logger("medmost.systems").info("probe failed", system=system, code=error.code)
+    cause = root_cause(error)
+    details = {"status": cause.http_status} if cause.http_status else {}
+    structlog.get_logger("medmost.systems").info("probe failed", system=system, code=cause.code, **details)

@@ -255,6 +255,16 @@ async def findings_by_code(remote: SystemHarness, **changes: Any) -> dict[str, C
     return {finding.code.removeprefix("MM-CHECK-"): finding for finding in findings}
 
 
+async def test_open_circuit_breaker_does_not_hide_a_server_error(remote: SystemHarness):
+    system = remote.adapter()
+    await remote.faults({"effect": "status", "code": 503, "path": "*"})
+    codes = {getattr((await system.probe()).trouble, "code", "") for _ in range(30)}
+    assert "MM-SYS-BREAKER" in codes
+    finding = get_finding(await check(MAPPINGS, {remote.side: system}), "UNREACHABLE", remote.side)
+    text = msgspec.json.encode(finding).decode()
+    assert ("status 503" in text, "VPN" in text) == (True, False)
+
+
 async def test_simulator_passes_despite_planted_invalid_records(remote: SystemHarness):
     findings = await findings_by_code(remote)
     assert {finding.severity for finding in findings.values()} <= {"ok", "warning"}

@@ -28,6 +28,7 @@ from medmost.mapping.preview import REASONS
 from medmost.systems.adapter.system import DeclarativeSystem
 from medmost.systems.channels import FederalRouter
 from medmost.systems.contract import Health, MayHideDeletes, MayHideOrders, Page, System, complete_record
+from medmost.systems.error_mapping import root_cause
 from medmost.systems.fhir.system import FhirSystem
 from medmost.translation import Message
 from medmost.translation import gettext as _
@@ -133,7 +134,7 @@ async def _check_system(
 
 
 def _check_reachable(findings: FindingsBuilder, health: Health) -> bool:
-    error = health.trouble
+    error = health.trouble and root_cause(health.trouble)
     if error is not None and error.code in ERROR_FINDINGS:
         code, message = ERROR_FINDINGS[error.code]
         findings.add_error(code, error, message)

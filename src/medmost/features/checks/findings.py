@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from http import HTTPStatus
 from typing import Final
 
 import msgspec
@@ -9,6 +10,7 @@ import msgspec
 from medmost.domain.errors import MedmostError
 from medmost.domain.record import SYSTEM_NAMES, Side
 from medmost.features.checks.schemas import CheckFinding, Severity
+from medmost.systems.error_mapping import root_cause
 from medmost.translation import EMPTY, Message, verbatim
 from medmost.translation import gettext as _
 
@@ -89,6 +91,10 @@ ADVICE: Final[dict[str, Message]] = {
     ),
 }
 """The recommended action for a warning or problem, by code without the `MM-CHECK-` prefix."""
+_SERVER_ERROR: Final = _(
+    "the server at this address reports an error: check the system's maintenance schedule, then contact its "
+    "support"
+)
 
 
 class CheckReport(msgspec.Struct, kw_only=True):
@@ -116,9 +122,10 @@ class FindingsBuilder:
         fields: dict[str, int] | None = None,
         red: bool = False,
         minor: bool = False,
+        advice: Message | None = None,
     ) -> None:
         """Add a finding. `code` is prefixed with `MM-CHECK-`, and the messages with the system's name."""
-        todo = EMPTY if severity == "ok" else ADVICE.get(code, EMPTY)
+        todo = EMPTY if severity == "ok" else advice or ADVICE.get(code, EMPTY)
         self.findings.append(
             CheckFinding.create(
                 code=f"MM-CHECK-{code}",
@@ -135,11 +142,13 @@ class FindingsBuilder:
 
     def add_error(self, code: str, error: MedmostError, message: Message, *, kind: str | None = None) -> None:
         """Add a problem, with the code and message of the underlying error appended."""
+        error = root_cause(error)
         self.add(
             code,
             "problem",
             verbatim("{reason} ({code}: {error})").format(reason=message, code=error.code, error=error),
             kind=kind,
+            advice=_SERVER_ERROR if (error.http_status or 0) >= HTTPStatus.INTERNAL_SERVER_ERROR else None,
         )
 
 

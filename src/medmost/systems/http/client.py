@@ -333,6 +333,7 @@ class HttpClient:
         except NoResponse as error:
             attempts.failure = _failure_of(error, has_responded=self.last_ok is not None)
             record_result(None)
+            self.limits.last_failures[call.operation] = self._no_response_error(error)
             raise self._no_response_error(error) from None
         except BaseException:
             breaker.record_canceled()
@@ -469,6 +470,8 @@ class HttpClient:
         if response is not None and self._api_missing:
             self._api_missing = response.status >= 300
             healthy = healthy and response.status not in GATEWAY_STATUSES
+        if response is not None and not healthy:
+            self.limits.last_failures[call.operation] = error_mapping.server_error(self.side, response.status)
         is_served = response is not None and healthy and response.status != 429
         self._record_load(attempts, ticket, response, is_served=is_served, is_probe=is_probe)
         is_overloaded = attempts.failure is Failure.OVERLOADED

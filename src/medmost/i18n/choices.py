@@ -20,13 +20,15 @@ PAIR_STATE_LABELS: Final = Choices(
         "foreign": Label("not in the source system"),
         "no_consent": Label("no consent"),
         "gap": Label("with a gap"),
-        "withheld": Label("withheld from the patient"),
+        "withheld": Label("withheld"),
+        "restricted": Label("withheld from the patient"),
+        "not_connected": Label("clinic not connected"),
         "closed": Label("closed"),
         "insurance": Label("FERZL differs"),
         "outdated": Label("outdated copies on display"),
     }
 )
-"""The states of a pair, and the other filters of the review list."""
+"""The states of a pair, the reasons for `withheld`, and the other filters of the review list."""
 
 CONFLICT_STATE_LABELS: Final = Choices(
     {

@@ -115,6 +115,7 @@ class SentRecordView(msgspec.Struct, frozen=True, kw_only=True):
     state: str
     label: str
     sent: str
+    is_copy_outdated: bool
 
 
 def record_of(record: SentRecord, lang: Lang, titles: Titles) -> SentRecordView:
@@ -127,6 +128,7 @@ def record_of(record: SentRecord, lang: Lang, titles: Titles) -> SentRecordView:
         state=record.state,
         label=RECORD_STATE_LABELS[lang][record.state],
         sent=moscow_time(record.sent_at, lang) if record.sent_at else "",
+        is_copy_outdated=record.is_copy_outdated,
     )
 
 

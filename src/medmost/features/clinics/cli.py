@@ -130,6 +130,8 @@ def print_proposal(proposal: ConnectionProposal) -> None:
         for name, waiting in proposal.waiting.items()
     )
     out.print(f"\n{title}: {', '.join(names)}")
+    if proposal.departments:
+        out.print(f"{translate('Departments that are connected too')}: {proposal.departments}")
     out.print(f"{translate('Records waiting')} – {'; '.join(counts)}")
     out.print(APPROVAL_EFFECT.text(lang()))
 
@@ -156,10 +158,12 @@ def _describe_clinic(clinic: ClinicActivity) -> Group:
     if clinic.disconnected_kinds:
         state.append(_describe(clinic.disconnected_kinds, []))
         state.append(describe_disconnection(clinic, lang()))
-        state.append(f"{translate('Records waiting')}: {describe_waiting(clinic.waiting, lang())}")
+        state.append(f"{translate('Records waiting')}: {describe_waiting(clinic.own_waiting, lang())}")
+        if clinic.waiting != clinic.own_waiting:
+            state[-1] += f" ({translate('with departments')}: {describe_waiting(clinic.waiting, lang())})"
     if not clinic.disconnected_kinds or clinic.state == "quiet":
         state.append(describe_state(clinic, lang()))
-    if clinic.proposed_kinds:
+    if clinic.awaits_approval:
         state.append(localized(_("awaits approval")))
     title = clinic.oid if clinic.name == clinic.oid else f"{clinic.name}\n{clinic.oid}"
     return Group(Text(title), Padding.indent(Text("\n".join(filter(None, state))), 2))

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from functools import partial
 from typing import Final
 
@@ -23,7 +23,13 @@ from medmost.features.clinics.schemas import (
     RejectConnection,
 )
 from medmost.features.common.clinic_names import MAX_CLINICS, clinic_names
-from medmost.features.common.disconnected_clinics import backlogs, clinic_kinds, clinics_in_tables
+from medmost.features.common.disconnected_clinics import (
+    backlogs,
+    clinic_kinds,
+    clinics_in_records,
+    clinics_in_tables,
+    connection_tables,
+)
 from medmost.features.common.service import append_journal_entry, resolve_kinds
 from medmost.operations.results import WaitingRecords
 from medmost.store.controls import clinic_connections, connection_scans
@@ -32,6 +38,7 @@ from medmost.store.controls.clinic_connections import (
     OTHERS,
     Connections,
     Disconnection,
+    KindConnections,
     Proposal,
 )
 from medmost.store.history import clinic_activity
@@ -67,21 +74,41 @@ async def list_clinic_connections(app: App, _request: ListClinicConnections) -> 
 async def list_connection_proposals(app: App, _request: ListConnectionProposals) -> list[ConnectionProposal]:
     """Return the proposals, each with the waiting records that its approval would release."""
     groups = _group_proposals(await list_clinic_connections(app, ListClinicConnections()))
-    by_kind = await app.database.read(partial(backlogs, app=app)) if groups else {}
-    return [
-        ConnectionProposal(
-            by=by,
-            kind=kind,
-            clinics=names,
-            waiting={
-                name: WaitingRecords(*by_kind[name].released_by(names))
-                if name in by_kind
-                else WaitingRecords()
-                for name in ([kind] if kind else clinic_kinds(app))
-            },
-        )
-        for (by, kind), names in groups.items()
-    ]
+
+    def read(tx: Transaction) -> list[ConnectionProposal]:
+        by_kind = backlogs(tx, app)
+        tables = connection_tables(tx, app)
+        known = clinics_in_records(tx, clinic_activity.totals(tx, app.context.clock.now()))
+        return [
+            ConnectionProposal(
+                by=by,
+                kind=kind,
+                clinics=names,
+                waiting={
+                    name: WaitingRecords(*by_kind[name].released_by(names))
+                    if name in by_kind
+                    else WaitingRecords()
+                    for name in kinds
+                },
+                departments=_count_departments([tables[name] for name in kinds], names, known),
+            )
+            for (by, kind), names in groups.items()
+            for kinds in [[kind] if kind else clinic_kinds(app)]
+        ]
+
+    return await app.database.read(read) if groups else []
+
+
+def _count_departments(tables: Iterable[KindConnections], oids: Collection[str], known: set[str]) -> int:
+    """Count the known departments that are connected with these clinics, although they are not named."""
+    proposed = set(oids) - {OTHERS}
+    departments = set[str]()
+    for table in tables:
+        after = table.with_connected(proposed)
+        departments |= {
+            oid for oid in known - proposed if after.is_connected(oid) and not table.is_connected(oid)
+        }
+    return len(departments)
 
 
 def _group_proposals(connections: Iterable[ClinicConnection]) -> dict[tuple[str, str | None], dict[str, str]]:

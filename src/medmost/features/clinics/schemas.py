@@ -21,7 +21,8 @@ class ClinicActivity(Struct, kw_only=True):
     `state` is `quiet` after 3 days without a change, and `inactive` after 30 days or if none was counted.
     Times are Unix timestamps. `safety_stops` lists the IDs of the active stops that apply to the clinic.
     `disconnected_kinds` lists the data types for which it is not connected, and `proposed_kinds` those for
-    which its connection awaits a second user. `waiting` includes the departments that follow the clinic.
+    which its connection awaits a second user. `waiting` includes the departments that follow the clinic,
+    and `own_waiting` does not. `awaits_approval` is also true if it follows a proposed clinic or `others`.
     `disconnected_by` and `disconnected_at` describe the oldest disconnection that applies, if it is known.
     """
 
@@ -37,6 +38,8 @@ class ClinicActivity(Struct, kw_only=True):
     disconnected_kinds: list[str] = []
     proposed_kinds: list[str] = []
     waiting: WaitingRecords = field(default_factory=WaitingRecords)
+    own_waiting: WaitingRecords = field(default_factory=WaitingRecords)
+    awaits_approval: bool = False
     disconnected_by: str | None = None
     disconnected_at: float | None = None
 
@@ -86,12 +89,14 @@ class ConnectionProposal(Struct, kw_only=True):
     """The clinics that one user has proposed to connect for one data type, or for all if `kind` is null.
 
     `clinics` maps OIDs to names. `waiting` counts the records that the approval releases, by data type.
+    `departments` counts the departments that it connects with these clinics.
     """
 
     by: str
     kind: str | None
     clinics: dict[str, str]
     waiting: dict[str, WaitingRecords]
+    departments: int = 0
 
 
 @operation("clinics.proposals", Right.STATE)

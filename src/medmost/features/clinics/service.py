@@ -64,6 +64,10 @@ def _read(tx: Transaction, app: App, search: str) -> list[ClinicActivity]:
             disconnected_kinds=[kind for kind, table in tables.items() if not table.is_connected(oid)],
             proposed_kinds=[kind for kind, table in tables.items() if oid in table.proposals],
             waiting=disconnected_clinics.add_up([backlog.of_clinic(oid) for backlog in backlogs]),
+            own_waiting=disconnected_clinics.add_up(
+                [backlog.without_departments(oid) for backlog in backlogs]
+            ),
+            awaits_approval=any(table.awaits_approval(oid) for table in tables.values()),
             disconnected_by=oldest.by if oldest else None,
             disconnected_at=oldest.at if oldest else None,
         )

@@ -51,10 +51,16 @@ class KindBacklog:
             return Count(0)
         return extrapolate(self._with_departments[oid], self._sample_size, self._sample.total)
 
+    def without_departments(self, oid: str) -> Count:
+        """Count the records that name exactly this OID."""
+        if self._table.is_connected(oid):
+            return Count(0)
+        return extrapolate(self._sample.by_clinic[oid], self._sample_size, self._sample.total)
+
     def released_by(self, oids: Collection[str]) -> Count:
         """Count the records that would stop waiting if these entries were connected."""
         before = self._table
-        after = KindConnections(before.entries | dict.fromkeys(oids, True))
+        after = before.with_connected(oids)
         return self._sample.count_where(lambda oid: after.is_connected(oid) and not before.is_connected(oid))
 
 

@@ -178,12 +178,13 @@ def field_comparisons(card: Card, lang: Lang) -> list[tuple[str, str, Any, Any]]
             gosuslugi_text, emias_text, baseline_text = (
                 format_value(value, card.codes.get(name, {}), lang) for value in (gosuslugi, emias, baseline)
             )
+            is_compared = name not in card.unsynchronized
             rows.append(
                 (
                     name,
                     baseline_text,
-                    compared(gosuslugi_text, emias_text),
-                    compared(emias_text, gosuslugi_text),
+                    compared(gosuslugi_text, emias_text if is_compared else gosuslugi_text),
+                    compared(emias_text, gosuslugi_text if is_compared else emias_text),
                 )
             )
     return rows

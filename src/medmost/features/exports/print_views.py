@@ -98,7 +98,8 @@ def _pair_cells(row: PairSummary, lang: Lang) -> list[str]:
     side, _, rejection = (row.refused or "").partition(" ")
     rejections = [f"{system_name(side, lang)}: {rejection}"] if rejection else []
     held = [HOLD_LABELS[lang].get(row.hold, row.hold)] if row.hold else []
-    return [PAIR_STATE_LABELS[lang].get(row.state, row.state), "; ".join([*rejections, *held, *problems])]
+    state = PAIR_STATE_LABELS[lang].get(row.withheld_for or row.state, row.state)
+    return [state, "; ".join([*rejections, *held, *problems])]
 
 
 async def _failed_deliveries(request: WebRequest, ports: ConsolePorts, filters: Filters) -> list[PrintRow]:

@@ -50,7 +50,8 @@ async def add_review_columns(app: App, rows: list[dict[str, Any]], lang: Lang, *
             row["field"] = "; ".join(dict.fromkeys(problem["title"][lang] for problem in row["problems"]))
             row["reason"] = "; ".join(_reasons(row, lang))
             if labels:
-                row.update(kind=row["kind_title"][lang], state=PAIR_STATE_LABELS[lang][row["state"]])
+                state = PAIR_STATE_LABELS[lang][row["withheld_for"] or row["state"]]
+                row.update(kind=row["kind_title"][lang], state=state)
 
 
 def _clinics(tx: Transaction, app: App, ids: list[int]) -> dict[int, str]:

@@ -45,7 +45,7 @@ def pairs_table(rows: list[PairSummary]) -> Table:
     pair_table = table("ID", translate("Data type"), translate("Record"), translate("State"))
     for row in rows:
         fields = ", ".join(problem.title[lang()] for problem in row.problems)
-        state = PAIR_STATE_LABELS[lang()].get(row.state, row.state)
+        state = PAIR_STATE_LABELS[lang()].get(row.withheld_for or row.state, row.state)
         fields = fields or HOLD_LABELS[lang()].get(row.hold or "", "") or row.refused or _omitted(row)
         pair_table.add_row(
             format_pair_id(row.pair),
@@ -134,9 +134,10 @@ def print_pair(cards: list[Card]) -> None:
 
 
 def _state(card: Card) -> str:
-    state = PAIR_STATE_LABELS[lang()].get(card.state, card.state)
+    state = PAIR_STATE_LABELS[lang()].get(card.withheld_for or card.state, card.state)
     reason = card.explanation.get(lang())
-    if reason and card.state == PairState.NO_CONSENT:  # also the state of the records of a suspended link
+    # `no_consent` is also the state of the records of a suspended link.
+    if reason and (card.state == PairState.NO_CONSENT or card.withheld_for):
         return reason
     return state if reason in (None, state) else f"{state}: {reason}"
 

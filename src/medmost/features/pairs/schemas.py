@@ -61,7 +61,10 @@ class InvalidField(Struct, kw_only=True):
 
 @schema_name("Line")
 class PairSummary(Struct, kw_only=True):
-    """A list entry for a pair. The key is masked."""
+    """A list entry for a pair. The key is masked.
+
+    In the state `withheld`, `withheld_for` is `restricted` or `not_connected`.
+    """
 
     pair: int
     kind: str
@@ -74,6 +77,7 @@ class PairSummary(Struct, kw_only=True):
     emias: SideSummary
     kind_title: LocalizedText
     gaps: list[InvalidField] = []
+    withheld_for: str | None = None
 
 
 class UnreadRecord(Struct, kw_only=True):
@@ -304,6 +308,8 @@ class Card(PairCard, kw_only=True):
     reasons: list[str] = []  # all review reasons; `hold` is the first
     display: str = ""  # what the citizen should see of a personal record (`domain.visibility.Display`)
     remd_numbers: list[str] = []  # of the registered versions, oldest first
+    withheld_for: str | None = None  # as in a list entry
+    unsynchronized: list[str] = []  # the fields that only one system has
 
 
 @operation("pairs.show", Right.RECORDS)

@@ -13,9 +13,9 @@ from medmost.domain import history
 from medmost.domain.errors import Fatal
 from medmost.domain.insurance import DIFFERENCES
 from medmost.domain.kinds import Kind, Style
-from medmost.domain.reasons import review_reason, review_reasons
+from medmost.domain.reasons import Reason, reasons_of, review_reason, review_reasons
 from medmost.domain.record import BOTH, POLICY, Pair, Problem, Side, SideState
-from medmost.domain.states import View
+from medmost.domain.states import PairState, View
 from medmost.domain.wait_reasons import explain
 from medmost.features.common.service import (
     build_record_filter,
@@ -128,7 +128,16 @@ def pair_line(app: App, row: PairRow, values: bool = False) -> PairSummary:
         gosuslugi=gosuslugi,
         emias=emias,
         kind_title=kind_title(app, kind),
+        withheld_for=_withheld_for(row),
     )
+
+
+def _withheld_for(row: PairRow) -> str | None:
+    if row.state != PairState.WITHHELD:
+        return None
+    reasons = reasons_of(row.pair)
+    awaits_clinic = Reason.NOT_CONNECTED in reasons and Reason.RESTRICTED not in reasons
+    return (Reason.NOT_CONNECTED if awaits_clinic else Reason.RESTRICTED).value
 
 
 def invalid_fields(app: App, pair: Pair, values: bool) -> list[InvalidField]:
@@ -221,6 +230,8 @@ def _build_card(tx: Transaction, app: App, row: PairRow, include_values: bool) -
         else "",
         remd_numbers=[item.contents.emdr_id for item in registered if item.contents.emdr_id],
         reasons=list(review_reasons(row.pair)),
+        withheld_for=_withheld_for(row),
+        unsynchronized=[field.name for field in app.context.kind(kind_name).fields if field.only],
         has_patient=row.patient_index is not None,
         incoming={
             side.value: json.dumps(state.doc, ensure_ascii=False, indent=2, default=str)

@@ -77,7 +77,7 @@ VISIBLE_LABELS: Final = Choices(
     {
         "yes": Label("visible"),
         "no": Label("not visible"),
-        "previous": Label("last delivered version"),
+        "previous": Label("visible, may be outdated"),
         "notice": Label("correction notice"),
         "wrong": Label("wrong copy"),
     }

@@ -55,9 +55,10 @@ def print_patient(patient: Patient) -> None:
         out.print(_describe(patient.obstacle), style="red")
     rows = table("ID", translate("Record"), display_name("gosuslugi"), translate("Reason"))
     for item in patient.records:
+        name = f"{item.title or item.record.kind_title[lang()]} {item.date[:10] or item.record.key}"
         rows.add_row(
             format_pair_id(item.record.pair),
-            f"{item.title or item.record.kind_title[lang()]} {item.date[:10]}",
+            f"{name} ({translate('matches the search')})" if item.record.pair == patient.pair else name,
             VISIBLE_LABELS[lang()][item.visible],
             _describe(item.cause) if item.cause and item.cause != patient.obstacle else "",
         )

@@ -51,7 +51,7 @@ RECORD_FILTER_LABELS: Final = Choices(
         "outdated": Label("outdated copies on display"),
         "in_conflict": Label("records that a conflict holds"),
         "gap": Label("records sent with a gap"),
-        "withheld": Label("records withheld from the patient"),
+        "withheld": Label("withheld records"),
         "accepted": Label("accepted as they are"),
         "resolved": Label("conflicts resolved by an operator"),
         "decided": Label("conflicts resolved automatically"),

@@ -10,10 +10,12 @@ import pytest
 
 from medmost.dispatch import run
 from medmost.domain.errors import Fatal
-from medmost.features.clinics.cli import print_clinics
+from medmost.features.clinics.cli import print_clinics, print_proposal
 from medmost.features.clinics.schemas import ListClinicActivity, ListConnectionProposals, RejectConnection
 from medmost.features.common import disconnected_clinics
 from medmost.features.common.connection_texts import describe_waiting
+from medmost.features.pairs.cli import print_review_list
+from medmost.features.pairs.schemas import ListPairs, ShowCard
 from medmost.features.status.cli import print_shift
 from medmost.features.status.presenters import View
 from medmost.features.status.schemas import ShowShift, ShowStatus
@@ -94,6 +96,41 @@ async def test_proposal_counts_the_records_that_its_approval_publishes(city: Cit
         assert len(city.published) == published
     (row,) = [row for row in await run(city.app, ListClinicActivity()) if row.oid == PILOT]
     assert (row.waiting.count, row.disconnected_by) == (0, None)
+
+
+async def test_proposal_names_its_departments_and_their_rows_add_up(city: City, capsys) -> None:
+    await city.disconnect("others")
+    for number, oid in enumerate((PILOT, f"{PILOT}.0.5", f"{PILOT}.0.5", f"{PILOT}.0.6", LATER)):
+        city.enter(str(number), oid)
+    city.enter("named", f"{PILOT}.0.7")
+    await city.sync()
+    await city.disconnect(f"{PILOT}.0.7")  # it no longer follows its clinic
+    await city.propose(PILOT)
+    (proposal,) = await run(city.app, ListConnectionProposals())
+    print_proposal(proposal)
+    rows = [row for row in await run(city.app, ListClinicActivity()) if row.awaits_approval]
+    assert {row.oid: row.own_waiting.count for row in rows} == {
+        PILOT: 1,
+        f"{PILOT}.0.5": 2,
+        f"{PILOT}.0.6": 1,
+    }
+    print_clinics(rows)
+    output = " ".join(capsys.readouterr().out.split())
+    assert "Departments that are connected too: 2" in output
+    assert (output.count("awaits approval"), output.count("departments:")) == (3, 1)
+
+
+async def test_list_tells_a_disconnected_clinic_from_a_restriction(city: City, capsys) -> None:
+    await city.disconnect(PILOT)
+    city.enter("waiting", PILOT)
+    secret = result(FIRST, "secret", organization_oid=PILOT) | {"confidentialityCode": "R"}
+    city.env.emias.put("result", secret)
+    await city.sync()
+    rows = await run(city.app, ListPairs(state="withheld"))
+    for row, label in zip(rows, ("clinic not connected", "withheld from the patient"), strict=True):
+        print_review_list([row])
+        assert label in capsys.readouterr().out
+        assert (await run(city.app, ShowCard(row.pair))).withheld_for == row.withheld_for
 
 
 @pytest.mark.parametrize("kinds", [[None], ["result", "vaccination", "visit"]])

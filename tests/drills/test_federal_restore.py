@@ -170,3 +170,70 @@ def test_bookings_of_the_lost_period_stay_and_new_ones_succeed(federal):
     assert statuses() == ["CANCELLED", "BOOKED"]
     backups.restore()
     site.run(recover, as_service=True)
+
+
+async def lost_bookings(site):
+    """Return the clinic's IDs of the visits that the tasks list. No other task may be open."""
+    tasks = (await site.operate("tasks.list"))[1]
+    assert [task["causes"] for task in tasks] in ([], [["lost_booking"]])
+    # A clinic has one task for all its causes, so the operator would not see a new one after the restore.
+    assert all(task["parties"] == ["operator"] for task in tasks)
+    details = [(await site.operate("tasks.show", task=task["id"]))[1] for task in tasks]
+    return {record["emias"]["ref"]: record["pair"] for task in details for record in task["records"]}
+
+
+@pytest.mark.parametrize("is_linked", [True, False], ids=["linked", "withdrawn"])
+def test_upcoming_visits_whose_bookings_are_lost_have_a_task(federal, is_linked):
+    site, backups = federal
+    emias = site.clinic.system
+    refs = {}
+
+    def edit(name, **members):
+        emias.user_update("visits", refs[name], emias.doc("visits", refs[name]) | members)
+
+    async def work():
+        await site.hub.identify(PATIENT)
+        slots = await site.hub.free_times()
+        for name, slot in zip(("kept", "first", "canceled", "moved", "deleted"), slots, strict=False):
+            await site.hub.identify(PATIENT)
+            assert (await site.hub.book(slot)).code == "SUCCESS"
+            refs[name] = emias.live_refs("visits")[-1]
+            await asyncio.sleep(MINUTE)
+            if name == "kept":
+                await backups.take()
+        if not is_linked:
+            await succeed(site, "link.revoke", id=1)
+        assert await lost_bookings(site) == {}
+
+    async def recover():
+        await succeed(site, "sync")
+        lost = {ref for name, ref in refs.items() if name != "kept"}
+        assert set(await lost_bookings(site)) == lost
+        emias.user_delete("visits", refs["deleted"])
+        await succeed(site, "sync")
+        listed = await lost_bookings(site)
+        assert set(listed) == lost
+        for check_only in (True, False):
+            await succeed(site, "pairs.release", pair=listed[refs["canceled"]], check_only=check_only)
+            assert (refs["canceled"] in await lost_bookings(site)) == check_only
+
+    async def remaining():
+        await asyncio.sleep(5 * MINUTE)
+        return set(await lost_bookings(site))
+
+    site.run(work, as_service=True)
+    edit("canceled", status="CANCELLED")
+    visit = emias.doc("visits", refs["moved"])
+    times = {name: visit[name].replace(":00+", ":30+") for name in ("startTime", "endTime")}
+    successor = emias.user_create("visits", visit | times | {"movedFrom": refs["moved"]})
+    site.loop.jump(MINUTE)
+    edit("moved", status="CANCELLED", movedTo=successor)
+    refs["moved"] = successor
+    site.loop.jump(HOUR)
+    backups.restore()
+    site.run(recover)
+    site.loop.jump(7 * DAY)  # the slots are on consecutive days, from the fifth
+    assert site.run(remaining, as_service=True) == {refs["moved"], refs["deleted"]}
+    site.loop.jump(3 * DAY)
+    assert site.run(remaining, as_service=True) == set()
+    assert site.received["fer"] == []

@@ -14,6 +14,7 @@ from medmost.domain.reasons import (
     review_reason,
     review_reasons,
     similar_linked_policy,
+    untracked_reason,
 )
 from medmost.domain.record import Observation, Pair, Reading, Rejection, Side, SideState
 from medmost.domain.states import Hold, Presence
@@ -70,6 +71,24 @@ def test_every_hold_is_listed_for_review_in_both_languages():
         assert is_held(pair(holds={hold}))
     assert not is_held(pair(disputed=True))
     assert all(RULES[reason].label.ru != RULES[reason].label.en for reason in UNDER_REVIEW)
+
+
+@pytest.mark.parametrize(
+    ("flags", "reason"),
+    [
+        ({"holds": {Hold.ORPHANED}, "gosuslugi": SideState(presence=Presence.HERE)}, "orphaned"),
+        ({"holds": {Hold.ORPHANED}, "emias": SideState(presence=Presence.HERE)}, None),
+        ({"holds": {Hold.DUPLICATE}, "gosuslugi": SideState(presence=Presence.HERE)}, None),
+        ({"lost_booking_until": 1.0}, "lost_booking"),
+    ],
+)
+def test_only_a_record_that_the_citizen_sees_is_untracked(flags, reason):
+    assert untracked_reason(pair(**flags)) == reason
+
+
+def test_lost_booking_is_reviewed_but_blocks_nothing():
+    lost = pair(lost_booking_until=1.0)
+    assert (review_reason(lost), blocked_state(lost, has_consent=True)) == ("lost_booking", None)
 
 
 def test_details_of_reasons():

@@ -246,7 +246,32 @@ CAUSES: Final = {
         request=Label("Your system no longer returns these records. Tell us whether they were deleted."),
         hides=False,
     ),
-    **_review("orphaned", "", _REMOVE),
+    **_review(
+        "orphaned",
+        "",
+        Label(
+            "Find out whether the source record was deleted or replaced, for example during a restore. If it "
+            "was, have this copy deleted, and the task closes. If the copy is correct, run “medmost records "
+            "release --pair ID”. For a visit or a request, that creates the missing record from the copy."
+        ),
+        command="records release",
+    ),
+    **_review(
+        "lost_booking",
+        "",
+        Label(
+            "The citizen sees the original booking, and cannot cancel it on the portal. Have the clinic call "
+            "the patient, and then run “medmost records release --pair ID”. Otherwise, the task closes after "
+            "the day of the visit."
+        ),
+        request=Label(
+            "These visits were booked on Gosuslugi, which no longer shows their moves or cancellations. Call "
+            "each patient, confirm the visit's time or its cancellation, and ask them to make any further "
+            "change through the clinic."
+        ),
+        hides=False,
+        command="records release",
+    ),
     **_review("surplus", "MM-DUPLICATE", _REMOVE, request=_DELETE_DUPLICATE),
     **_review("duplicate", "MM-DUPLICATE", _REMOVE, request=_DELETE_DUPLICATE),
     "ambiguous": Cause(Label("held for review"), "", Label("An operator decides on the record's page.")),

@@ -82,6 +82,11 @@ _TABLES: Final = {
     f"{source.since} AS since FROM {source.rows})"
     for cause, source in _SOURCES.items()
 }
+_IS_CONFIRMED: Final = (
+    "(item.cause != 'orphaned' OR item.kind IN "
+    "(SELECT kind FROM cursor WHERE system = 'emias' AND finished_at IS NOT NULL))"
+)
+"""After a restore, most copies of the lost period lack their sources until the clinic's list is read."""
 _CLINIC: Final = "COALESCE((SELECT organization FROM record_clinic WHERE record_clinic.pair = item.pair), '')"
 _REF_COLUMNS: Final = {Side.GOSUSLUGI: "g_ref", Side.EMIAS: "e_ref"}
 _URGENCY: Final = (
@@ -180,7 +185,7 @@ def _items(table: str, now: float) -> tuple[str, list[float]]:
     )
     if table in (_TABLES["unsigned"], _TABLES["entry"]):  # `since` is when an item becomes overdue
         return f"{query} AND item.since <= ?", [now, now]
-    return query, [now]
+    return f"{query} AND {_IS_CONFIRMED}" if table == "pair_cause" else query, [now]
 
 
 def _all_items(now: float) -> tuple[str, list[Any]]:

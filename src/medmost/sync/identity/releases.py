@@ -44,6 +44,8 @@ def end_first_reason(
         pair.holds.discard(Hold(reason))
     elif reason in (Reason.WRITE_NOT_SHOWN, Reason.WENT_BACK):
         _repeat_suspected_read(pair, work.now, accept=accept)
+    elif reason is Reason.LOST_BOOKING and accept:
+        pair.lost_booking_until = 0.0
     elif reason is Reason.MOVED_VALUE and accept:
         for note in [note for note in pair.retained if note.status is Missing.MOVED]:
             release(work, pair, note.side, note.field)

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Mapping
 
 from msgspec.structs import replace
 
-from medmost.domain.reasons import Reason, blocked_state, loss_of, review_reason
+from medmost.domain.reasons import Reason, blocked_state, loss_of, review_reason, untracked_reason
 from medmost.domain.record import BOTH, HiddenCause, Pair, bare_code
 from medmost.domain.states import PairState
 from medmost.domain.visibility import shows_outdated_copy, shows_wrong_copy
@@ -36,9 +36,8 @@ def index_causes(tx: Transaction, context: Context, rows: Iterable[PairRow], now
     for row in rows:
         pair = row.pair
         exposed = shows_wrong_copy(pair, row.state, row.behind) and context.kind(pair.kind).personal
-        if exposed or row.state in causes.STATES:
+        if cause := _cause(row, exposed=exposed):
             state = str(row.state)
-            cause = review_reason(pair) or (state if state in causes.STATES else "withdrawing")
             detail = _detail(pair, cause)
             variant = _variant(context, pair) if state == PairState.INVALID else ""
             kind = context.kind_for(pair)
@@ -51,16 +50,23 @@ def index_causes(tx: Transaction, context: Context, rows: Iterable[PairRow], now
                     pair.id, pair.kind, state, cause, detail, variant, int(exposed), since, int(outdated)
                 )
             )
-        elif row.was_exposed or (row.stored is not None and row.stored.state in causes.STATES):
+        elif row.was_listed or (row.stored is not None and row.stored.state in causes.STATES):
             ended[pair.id] = row
         if pair.hidden_cause and not _is_only_hidden(row, pair.hidden_cause):
             pair.hidden_cause = None
-        row.was_exposed = exposed
+        row.was_listed = exposed or untracked_reason(pair) is not None
     if listed:
         causes.save(tx, listed)
     if ended:
         _store_hidden_causes(tx, ended)
         causes.delete(tx, list(ended))
+
+
+def _cause(row: PairRow, *, exposed: bool) -> str | None:
+    """Return the cause under which a pair is listed, or None if it needs no operator."""
+    if row.state in causes.STATES:
+        return review_reason(row.pair) or str(row.state)
+    return (review_reason(row.pair) or "withdrawing") if exposed else untracked_reason(row.pair)
 
 
 def _store_hidden_causes(tx: Transaction, rows: Mapping[int, PairRow]) -> None:

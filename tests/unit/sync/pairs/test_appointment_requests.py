@@ -127,7 +127,7 @@ async def test_create_that_is_unconfirmed_at_a_withdrawal_is_read_back(clinic, c
     await env.engine.run_until_idle()
     await env.database.write(lambda tx: close_link(tx, env.context, 1, "citizen"))
     row = await only_visit(env)
-    assert (row.was_exposed, row.pair.emias.sent.doc) == (True, None)
+    assert (row.was_listed, row.pair.emias.sent.doc) == (True, None)
     await clinic.wait_minutes(3)
     assert visits(env, Side.GOSUSLUGI) == [(FIRST, 9, "booked" if is_applied else "rejected")]
     assert (len(visits(env, Side.EMIAS)), (await only_visit(env)).pair.emias.sent) == (is_applied, None)

@@ -3,9 +3,7 @@
 from __future__ import annotations
 
 import subprocess
-from urllib.parse import urlsplit
 
-import psycopg
 import pytest
 
 from medmost.config import load_config
@@ -13,6 +11,7 @@ from medmost.features.database import cli as database_cli
 from medmost.features.database.restore import restore_state
 from medmost.features.keys.schemas import CreatePatientKeys
 from medmost.store.backends.postgresql_connection import ServerClock
+from support.databases import recreate
 
 
 class SqliteBackups:
@@ -46,11 +45,7 @@ class PostgresqlBackups(SqliteBackups):
         subprocess.run(["pg_dump", "--format=custom", f"--file={self._file}", self._url], check=True)
 
     def restore(self):
-        address = urlsplit(self._url)
-        name = address.path.removeprefix("/")
-        with psycopg.connect(address._replace(path="/postgres").geturl(), autocommit=True) as connection:
-            connection.execute(f"DROP DATABASE {name} WITH (FORCE)")
-            connection.execute(f"CREATE DATABASE {name}")
+        recreate(self._url)
         options = ("--no-owner", "--single-transaction", f"--dbname={self._url}")
         subprocess.run(["pg_restore", *options, self._file], check=True)
         self._site.loop.run_until_complete(database_cli._restored(self._config()))

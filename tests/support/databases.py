@@ -36,3 +36,13 @@ def databases(server: str) -> Iterator[FreshDatabase]:
         # A temporary server is deleted with its databases, so only an external one needs cleanup.
         for name in created if "MEDMOST_POSTGRESQL_URL" in os.environ else ():
             connection.execute(f"DROP DATABASE {name} WITH (FORCE)")
+
+
+def recreate(url: str) -> str:
+    """Replace a database with one that has no tables, and return its URL."""
+    address = urlsplit(url)
+    name = address.path.removeprefix("/")
+    with psycopg.connect(address._replace(path="/postgres").geturl(), autocommit=True) as connection:
+        connection.execute(f"DROP DATABASE {name} WITH (FORCE)")
+        connection.execute(f"CREATE DATABASE {name}")
+    return url

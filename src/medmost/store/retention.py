@@ -15,7 +15,7 @@ import msgspec
 from medmost.crypto.cipher import Cipher
 from medmost.store import settings
 from medmost.store.history import journal
-from medmost.store.sizes import sizes
+from medmost.store.sizes import Accuracy, sizes
 from medmost.store.transaction import Transaction
 
 PAGE = 1000
@@ -133,6 +133,7 @@ class RetentionStatus(msgspec.Struct, frozen=True):
         rows: The number of rows in the table.
         over: The number of rows that have expired.
         bytes: The size of the table, including its indexes.
+        accuracy: How reliable `rows` is.
     """
 
     name: str
@@ -142,6 +143,7 @@ class RetentionStatus(msgspec.Struct, frozen=True):
     rows: int
     over: int
     bytes: int
+    accuracy: Accuracy
 
 
 def purge(tx: Transaction, category: RetentionCategory, before: float) -> int:
@@ -167,7 +169,14 @@ def review(tx: Transaction, days: Mapping[str, int], now: float) -> list[Retenti
         size = table_sizes[category.table]
         statuses.append(
             RetentionStatus(
-                category.name, category.table, category.setting, period, size.rows, expired, size.bytes
+                category.name,
+                category.table,
+                category.setting,
+                period,
+                size.rows,
+                expired,
+                size.bytes,
+                size.accuracy,
             )
         )
     return statuses

@@ -3,19 +3,25 @@
 from __future__ import annotations
 
 import sqlite3
+from typing import Literal
 
 import msgspec
 
 from medmost.store.transaction import Transaction
 
 TOTAL = "all"
+Accuracy = Literal["exact", "estimated", "unknown"]
 
 
 class Size(msgspec.Struct, frozen=True):
-    """The size of a table. `bytes` includes its indexes. On PostgreSQL, `rows` is an estimate."""
+    """The size of a table. `bytes` includes its indexes. `accuracy` describes `rows`.
+
+    PostgreSQL estimates the rows from its statistics, which a table lacks until it is first analyzed.
+    """
 
     rows: int
     bytes: int
+    accuracy: Accuracy = "exact"
 
 
 def sizes(tx: Transaction) -> dict[str, Size]:
@@ -39,12 +45,17 @@ def sizes(tx: Transaction) -> dict[str, Size]:
     else:
         query = (
             "SELECT whole.relname, CAST(SUM(GREATEST(part.reltuples, 0)) AS BIGINT), "
-            "CAST(COALESCE(SUM(pg_total_relation_size(part.oid)), 0) AS BIGINT) FROM pg_class AS part "
+            "CAST(COALESCE(SUM(pg_total_relation_size(part.oid)), 0) AS BIGINT), "
+            "BOOL_OR(part.relpages = 0 AND pg_relation_size(part.oid) > 0) FROM pg_class AS part "
             "JOIN pg_class AS whole ON whole.oid = COALESCE(pg_partition_root(part.oid), part.oid) "
             "WHERE part.relkind = 'r' AND part.relnamespace = CAST(current_schema() AS regnamespace) "
             "GROUP BY 1"
         )
-        table_sizes = {name: Size(rows, size) for name, rows, size in tx.execute(query) if name in tables}
+        table_sizes = {
+            name: Size(rows, size, "unknown" if lacks_statistics else "estimated")
+            for name, rows, size, lacks_statistics in tx.execute(query)
+            if name in tables
+        }
     return dict(sorted(table_sizes.items(), key=lambda item: (-item[1].bytes, item[0])))
 
 

@@ -6,10 +6,12 @@ import asyncio
 import json
 import os
 import random
+import shutil
 import subprocess
 import sys
 from collections.abc import AsyncIterator, Iterator
 from contextlib import asynccontextmanager, contextmanager, suppress
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -20,6 +22,7 @@ from services.brokers import TOOL
 from support.e2e.assert_in_sync import duplicate_writes, sync_differences
 from support.e2e.kills import TrackedChange, lost_changes, make_tracked_changes
 from support.e2e.processes import Process, Systems, command, link_all_citizens, until
+from support.paths import ROOT
 
 FAST = {"MEDMOST_POLL__MIN": "2", "MEDMOST_POLL__MAX": "2", "MEDMOST_DELIVER__DEADLINE": "3"}
 CONSOLE_ROLES = "poll,receive,relay,deliver,schedule,audit,notify,console"
@@ -46,6 +49,22 @@ def own_server(name: str, folder: Path) -> Iterator[dict[str, Any]]:
         yield json.loads((folder / "state.json").read_text())[name]
     finally:
         services(folder, "stop").check_returncode()
+
+
+def released_source(commit: str, directory: Path) -> dict[str, str]:
+    """Extract a release, and return the variables that make Python run it with the current dependencies."""
+    archive = subprocess.run(["git", "-C", ROOT, "archive", commit, "src"], capture_output=True, check=False)
+    if archive.returncode:
+        pytest.skip("this copy of the repository has no history")
+    subprocess.run(["tar", "-x", "-C", directory], input=archive.stdout, check=True)
+    return {"PYTHONPATH": str(directory / "src"), "PYTHONDONTWRITEBYTECODE": ""}
+
+
+def add_host(systems: Systems, name: str) -> Systems:
+    """Return another medmost host, which has the same settings and keys but its own withdrawal log."""
+    folder = systems.folder.with_name(name)
+    shutil.copytree(systems.folder, folder, ignore=shutil.ignore_patterns("*.recovery.*", "*.sock"))
+    return replace(systems, folder=folder)
 
 
 def worker(systems: Systems, name: str, roles: str, *, alone: bool = False, **environ: str) -> Process:

@@ -24,6 +24,7 @@ from medmost.translation import pgettext
 if TYPE_CHECKING:
     from medmost.config import Config as Settings
     from medmost.features.database.restore import RestoreResult
+    from medmost.store.sizes import Accuracy
     from medmost.store.transaction import Transaction
 
 
@@ -95,6 +96,13 @@ def restored(config: Config = None, json: Json = False) -> None:
     asyncio.run(_restored(load_command_config(config)))
     if json:
         finish((0, {"ready": True}), json)
+    print_localized(
+        _(
+            "Run this command on every medmost host before any worker starts, because each host has its own "
+            "withdrawal log. If a log is lost, repeat its withdrawals and erasures: medmost link revoke, "
+            "medmost erase"
+        )
+    )
     print_localized(_("Next: repeat the lost restrictions, start the service and run medmost sync"))
 
 
@@ -126,8 +134,23 @@ def size(json: Json = False, config: Config = None) -> None:
         return
     table = Table("", localized(_("rows")), localized(_("MB")), box=None)
     for name, table_size in found.items():
-        table.add_row(name, f"{table_size.rows:,}".replace(",", " "), f"{table_size.bytes / 1e6:.1f}")
+        table.add_row(
+            name, _format_rows(table_size.rows, table_size.accuracy), f"{table_size.bytes / 1e6:.1f}"
+        )
     out.print(table)
+    _explain_rows({table_size.accuracy for table_size in found.values()})
+
+
+def _format_rows(rows: int, accuracy: Accuracy = "exact") -> str:
+    number = f"{rows:,}".replace(",", " ")
+    return {"exact": number, "estimated": f"~{number}", "unknown": "?"}[accuracy]
+
+
+def _explain_rows(accuracies: set[Accuracy]) -> None:
+    if "estimated" in accuracies:
+        print_localized(_("~ is an estimate by PostgreSQL."))
+    if "unknown" in accuracies:
+        print_localized(_("? means that PostgreSQL has no statistics for the table. Run ANALYZE."))
 
 
 @app.command("retention")
@@ -160,10 +183,11 @@ def retention(json: Json = False, config: Config = None) -> None:
     table = Table("", *headers, box=None)
     for entry in found:
         days = str(entry.days) if entry.setting or entry.days else localized(_("per record"))
-        rows, over = (f"{number:,}".replace(",", " ") for number in (entry.rows, entry.over))
+        rows, over = _format_rows(entry.rows, entry.accuracy), _format_rows(entry.over)
         setting = f"keep.{entry.setting}" if entry.setting else "–"
         table.add_row(localized(TITLES[entry.name]), days, rows, f"{entry.bytes / 1e6:.1f}", over, setting)
     out.print(table)
+    _explain_rows({entry.accuracy for entry in found})
 
 
 async def _query(config: Settings, query: Callable[[Transaction], T]) -> T:

@@ -54,7 +54,7 @@ class CitizenSessions:
         if not _is_within_limit(self._login_times, MAX_LOGINS, LOGIN_WINDOW_SECONDS, now):
             return None
         self._login_times.append(now)
-        visit = CitizenSession(
+        session = CitizenSession(
             state=str(uuid.uuid4()),
             verifier=secrets.token_urlsafe(48),
             back=back,
@@ -62,26 +62,26 @@ class CitizenSessions:
             started_at=now,
             last_seen_at=now,
         )
-        return self._put(visit), visit
+        return self._put(session), session
 
     def find(self, cookie: str | None, now: float) -> CitizenSession | None:
-        visit = self._sessions.get(cookie or "")
-        if visit is None:
+        session = self._sessions.get(cookie or "")
+        if session is None:
             return None
-        if now - visit.last_seen_at > IDLE_SECONDS or now - visit.started_at > LIFETIME_SECONDS:
+        if now - session.last_seen_at > IDLE_SECONDS or now - session.started_at > LIFETIME_SECONDS:
             del self._sessions[cookie or ""]
             return None
-        visit.last_seen_at = now
-        return visit
+        session.last_seen_at = now
+        return session
 
     def sign_in(self, cookie: str, account: EsiaAccount) -> str:
         """Attach the authenticated account to the session, and return a new cookie for it."""
-        visit = self._sessions.pop(cookie)
-        visit.account = account
-        visit.mark = secrets.token_urlsafe(24)
-        visit.state = ""
-        visit.verifier = ""
-        return self._put(visit)
+        session = self._sessions.pop(cookie)
+        session.account = account
+        session.mark = secrets.token_urlsafe(24)
+        session.state = ""
+        session.verifier = ""
+        return self._put(session)
 
     def end(self, cookie: str | None) -> None:
         self._sessions.pop(cookie or "", None)
@@ -102,10 +102,10 @@ class CitizenSessions:
         if counted_at in (times := self._rejections.get(account, deque())):
             times.remove(counted_at)
 
-    def _put(self, visit: CitizenSession) -> str:
+    def _put(self, session: CitizenSession) -> str:
         """Store a session under a new cookie. If the store is full, evict anonymous sessions first."""
         cookie = secrets.token_urlsafe(32)
-        self._sessions[cookie] = visit
+        self._sessions[cookie] = session
         while len(self._sessions) > MAX_SESSIONS:
             anonymous = (name for name, session in self._sessions.items() if session.account is None)
             del self._sessions[next(anonymous, next(iter(self._sessions)))]

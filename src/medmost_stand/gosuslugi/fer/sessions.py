@@ -52,7 +52,7 @@ class BookingSessions:
         return session
 
     def of(self, session_id: str) -> BookingSession:
-        """Return a session. Raise Refused (`TIMED_OUT`) if it has expired or does not exist."""
+        """Return a session. Raise FerError (`TIMED_OUT`) if it has expired or does not exist."""
         session = self.known(session_id)
         if session is None:
             raise FerError(TIMED_OUT, "Сессия не найдена или истекла: начните с GetPatientInfo")

@@ -116,7 +116,7 @@ def test_every_requirement_is_described_in_both_languages() -> None:
     [
         (
             {"organization": "fer", "schedule": "fer", "slot": "fer", "visit": "fer", "result": "remd"},
-            "1.1 2.4 2.5 2.0 2.9 3.4 3.5 3.9 4.1 4.2 5.1 5.2 6.1 6.2 9.1 9.2 10.1",
+            "1.1 2.0 2.4 2.5 2.9 3.4 3.5 3.9 4.1 4.2 5.1 5.2 6.1 6.2 9.1 9.2 10.1",
         ),
         pytest.param(
             {"policy": "none", "request": "none", "result": "remd"},
@@ -169,12 +169,17 @@ async def test_each_fault_fails_its_requirement(tmp_path: Path, monkeypatch: pyt
         config = load_config(systems.folder, {**os.environ, **systems.environ})
         before = await live_records(systems)
         undetected: list[Any] = []
+        steps = []
         for system, fault, requirement in FAULTS:
             async with open_app(config) as app:
                 await systems.faults(system, {"path": PATHS[system], "seed": 1, **fault})
-                protocol = await accept(app.context, app.systems, timeout_seconds=1.0)
+                steps.clear()
+                protocol = await accept(
+                    app.context, app.systems, timeout_seconds=1.0, progress=lambda *step: steps.append(step)
+                )
                 fired = await systems.fired(system)
                 await systems.faults(system)
+            assert steps == [("accept", done + 1, REQUIREMENT_COUNT) for done in range(len(protocol.tried))]
             failed = [result.id for result in protocol.tried if not result.passed]
             if requirement not in failed or not fired:
                 undetected.append((system, fault, failed, fired))

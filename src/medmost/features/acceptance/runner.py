@@ -57,12 +57,16 @@ async def accept(
     tag = secrets.token_hex(4)
     protocol = AcceptanceReport(_now(context), tag, read_only=read_only)
     requirements = [item for item in registry(context.mappings) if not read_only or item.id in READ_ONLY]
+    cleanup_reason = inapplicable_reason(ENTERED_KINDS, context.mappings)
+    tests_cleanup = not read_only and cleanup_reason is None
+    applicable = [item for item in requirements if inapplicable_reason(item.kinds, context.mappings) is None]
+    total = len(applicable) + tests_cleanup
     async with open_sandbox(
         context, systems, TestRecords(tag, datetime.fromtimestamp(context.clock.now(), UTC)), timeout_seconds
     ) as sandbox:
         remaining: list[str] = []
         try:
-            for number, requirement in enumerate(requirements, 1):
+            for requirement in requirements:
                 texts = (requirement.text, requirement.method, requirement.expected)
                 if reason := inapplicable_reason(requirement.kinds, context.mappings):
                     protocol.not_applicable.append(_inapplicable(requirement.id, texts, reason))
@@ -71,18 +75,26 @@ async def accept(
                 failures = await run_requirement(requirement, sandbox)
                 seconds = round(time.monotonic() - started, 2)
                 protocol.tried.append(_result(requirement.id, texts, seconds, failures))
-                progress("accept", number, len(requirements))
+                progress("accept", len(protocol.tried), total)
         finally:
             remaining = await sandbox.clear()
     if not read_only:
         failures = [_("not removed: {item}").format(item=item) for item in remaining]
         texts = (_("Test records are removed"), _("remove all entered records"), _("no test records remain"))
-        if reason := inapplicable_reason(ENTERED_KINDS, context.mappings):
-            protocol.not_applicable.append(_inapplicable(CLEAN, texts, reason))
+        if cleanup_reason:
+            protocol.not_applicable.append(_inapplicable(CLEAN, texts, cleanup_reason))
         else:
             protocol.tried.append(_result(CLEAN, texts, 0.0, failures))
+            progress("accept", len(protocol.tried), total)
+    # The consents (2.0) can be recorded only after the policies have been entered (2.4 and 2.5).
+    protocol.tried.sort(key=lambda result: _position(result.id))
+    protocol.not_applicable.sort(key=lambda requirement: _position(requirement.id))
     protocol.finished = _now(context)
     return protocol
+
+
+def _position(id_: str) -> list[int]:
+    return [int(part) for part in id_.split(".")]
 
 
 def _result(

@@ -13,6 +13,7 @@ import random
 import re
 import sqlite3
 import sys
+import zlib
 from collections.abc import Generator, Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import replace
@@ -28,15 +29,19 @@ CHANGED_FILES = [name for name in os.environ["BEHAVIOR_FILES"].split(os.pathsep)
 PATIENTS = 8
 
 WRITE = re.compile(r"\s*(INSERT|UPDATE|DELETE|REPLACE|ROLLBACK|WITH)", re.IGNORECASE)
-CIPHERTEXT = re.compile(r"x'[0-9a-f]{40,}'|\b[0-9a-f]{64}\b")
-"""An encrypted body is recorded before its encryption. A hash of the journal follows from its entries."""
+CIPHERTEXT = re.compile(r"x'[0-9a-f]{40,}'|\b[0-9a-f]{64}\b|(?<=\],\")[\w+/]{40,}=*(?=\"\])")
+"""A body or note is recorded before its encryption. A hash of the journal follows from its entries."""
 REAL_TIME = re.compile(
-    r"(?<!\d)[1-4]\d{9}(\d{3}|\d{6})?(\.\d+)?\b|\b[12]\.\d+e\+(09|1[25])\b"
+    r"(?<!\d)0*[1-4]\d{9}(\d{3}|\d{6})?(\.\d+)?\b|\b[12]\.\d+e\+(09|1[25])\b"
     r"|\d{4}-\d\d-\d\d[T ]\d\d:\d\d:[\d.]+|\d\d\.\d\d\.\d{4} \d\d:\d\d(:\d\d)?|/(tmp|dev/shm)/[\w./-]+"
+    r"|\b\d\.\d{9,}(e-\d\d)?|\b\d{14}[+-]\d{4}|\b\d{12}[+-]\d{4}"
 )
 """Tests use the real clock and temporary directories. Simulated runs keep their exact times."""
+SIGNATURE = re.compile(r"\bMII[A-Za-z0-9+/]{200,}=*")
+"""OpenSSL has a random source of its own, which cannot be seeded."""
 
 _events: list[str] = []
+_system_source = random.Random(0)  # noqa: S311  # it must be predictable
 _coverage = coverage.Coverage(OUTPUT / "coverage", data_suffix=True, config_file=False, include=CHANGED_FILES)
 
 
@@ -66,8 +71,10 @@ def _record_bodies() -> None:
     def recording_encrypt(self: Cipher, table: str, row: object, patient: bytes | None, body: bytes) -> bytes:
         if table not in (compression.TABLE, "token"):
             text = body
+            with suppress(zlib.error):  # a document is compressed
+                text = zlib.decompress(body)
             with suppress(Exception):  # not every body is MessagePack
-                plain = compression.expand(None, self, body)
+                plain = compression.expand(None, self, text)
                 text = msgspec.json.encode(msgspec.msgpack.decode(plain), order="sorted")
             _events.append(f"{table} {row} {text.decode(errors='backslashreplace')}")
         return encrypt(self, table, row, patient, body)
@@ -90,18 +97,20 @@ def _record_requests() -> None:
 
 
 def _seed_all_generators() -> None:
+    """Seed `random`, and replace the operating system's source, which `secrets` and `uuid` use too."""
+    os.urandom = random._urandom = _system_source.randbytes
     seed = random.Random.seed
     random.Random.seed = lambda self, a=None, version=2: seed(self, a or 0, version)
 
 
 def _start() -> None:
+    _seed_all_generators()  # before the import, because some modules keep a reference to `os.urandom`
     import medmost
 
     if not Path(medmost.__file__).is_relative_to(Path.cwd() / "src"):
         raise RuntimeError(f"medmost was imported from {medmost.__file__}, which is in another tree")
     _record_writes()
     _record_bodies()
-    _seed_all_generators()
     if CHANGED_FILES:
         _coverage.set_option("run:disable_warnings", ["no-data-collected"])
         _coverage.start()
@@ -119,8 +128,11 @@ def _recording(name: str, *, has_real_time: bool) -> Iterator[None]:
         _coverage.switch_context(name)
     _events.clear()
     random.seed(0)
+    _system_source.seed(
+        name
+    )  # a test must not draw the same IDs as a fixture that an earlier test has created
     yield
-    text = CIPHERTEXT.sub("…", "\n".join(_events))
+    text = SIGNATURE.sub("…", CIPHERTEXT.sub("…", "\n".join(_events)))
     if has_real_time:
         text = REAL_TIME.sub("…", text)
     trace = gzip.compress(f"{name}\n{text}".encode(errors="backslashreplace"), 1)

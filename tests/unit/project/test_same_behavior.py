@@ -35,6 +35,15 @@ PLANTED = {
     ),
     "delay": ("bootstrap.py", "LEASE_IN_DEADLINES = 3.25", "LEASE_IN_DEADLINES = 3.5", "delivery"),
 }
+RANDOM_TEST = """
+import os, secrets, sqlite3, uuid
+
+def test_random():
+    database = sqlite3.connect(":memory:")
+    database.execute("CREATE TABLE drawn (value)")
+    for value in (os.urandom(8), secrets.token_hex(8), secrets.randbelow(10**8), uuid.uuid4()):
+        database.execute("INSERT INTO drawn VALUES (?)", (repr(value),))
+"""
 
 
 @pytest.fixture(scope="module")
@@ -45,6 +54,7 @@ def repository(tmp_path_factory):
         copy(ROOT / name, directory / name)
     (directory / "tests/test_exit.py").write_text("import os\n\ndef test_exit():\n    os._exit(1)\n")
     (directory / "tests/test_pass.py").write_text("def test_pass():\n    pass\n")
+    (directory / "tests/test_random.py").write_text(RANDOM_TEST)
     author = ("-c", "user.name=Test", "-c", "user.email=test@example.org", "-c", "commit.gpgsign=false")
     for arguments in (("init", "-q"), ("add", "."), (*author, "commit", "-qm", "Base")):
         subprocess.run(["git", *arguments], cwd=directory, check=True)
@@ -106,6 +116,13 @@ def test_only_a_complete_run_of_tests_is_compared(repository, test, code):
     result = same_behavior(repository, "--seeds", "0", test)
     assert result.returncode == code, result.stdout + result.stderr
     assert ("ended before its last test" in result.stderr) == bool(code)
+
+
+@pytest.mark.slow
+def test_random_values_repeat_in_both_trees(repository):
+    result = same_behavior(repository, "--seeds", "0", "tests/test_random.py")
+    assert result.returncode == 0, result.stdout + result.stderr
+    assert "1 scenarios are the same (7 events)" in result.stdout
 
 
 @pytest.mark.parametrize(

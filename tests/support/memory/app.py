@@ -149,11 +149,6 @@ def _is_new_booking(doc: dict[str, Any]) -> bool:
     return doc.get("status") == "BOOKED" and "id" not in doc
 
 
-def _now() -> datetime:
-    """Return the real time, which medmost also uses, so that timestamps are consistent with its clock."""
-    return datetime.now(UTC)
-
-
 @cache
 def mappings() -> dict[str, KindMapping]:
     """Return the built-in mappings. They are immutable, so they are compiled only once."""
@@ -216,7 +211,11 @@ async def memory_env(
         await database.close()
         raise
     database.keys = key_ring.CipherKeys(context.cipher)
-    systems = systems or {side: MemorySystem(side, _now) for side in BOTH}
+
+    def now() -> datetime:
+        return datetime.fromtimestamp(context.clock.now(), UTC)
+
+    systems = systems or {side: MemorySystem(side, now) for side in BOTH}
     engine = Engine(
         context,
         database,

@@ -239,3 +239,12 @@ def test_record_without_time_slot_does_not_wait_for_one(bench: Bench) -> None:
     bench.database.write_sync(wait)
     query = "SELECT COUNT(*) FROM former_key WHERE kind LIKE '% for %'"
     assert bench.database.read_sync(lambda tx: tx.execute(query).fetchone()) == (0,)
+
+
+def test_late_version_does_not_hide_that_a_newer_one_describes_another_person(bench: Bench) -> None:
+    g, _ = bench.synced_policy()
+    first = bench.systems[Side.GOSUSLUGI].observation("policy", g)
+    other_person = {"Фамилия": "Орлов", "Имя": "Пётр", "Дата рождения": "01.01.1950"}
+    bench.receive(replace(first, version=3, doc=(first.doc or {}) | other_person))
+    bench.receive(replace(first, version=2))
+    assert (bench.row.pair.gosuslugi.version, bench.row.pair.gosuslugi.unstored_version) == (2, 3)

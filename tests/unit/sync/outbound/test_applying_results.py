@@ -96,6 +96,7 @@ def response(bench: Bench, request: OutboundRequest, ref: str = "made") -> Obser
         (SendResult.NOTHING, {}, WaitReason.UNANSWERED),
         (SendResult.DUPLICATE_KEY, {}, WaitReason.DUPLICATE_KEY),
         (SendResult.WAIT, {"error": Transient("MM-SYS-DOWN", "", "", arrived=False)}, WaitReason.UNREACHABLE),
+        (SendResult.WAIT, {"error": Transient("MM-SYS-TOKEN", "", "", arrived=False)}, "MM-SYS-TOKEN"),
         (SendResult.WAIT, {"error": Transient("MM-SYS-LOST", "", "")}, "MM-SYS-LOST"),
     ],
 )
@@ -555,6 +556,16 @@ def test_read_back_replaces_concurrently_deleted_record(bench: Bench) -> None:
     request = entered_in_target(bench, deleted=True)
     apply_result(bench, request, SendResult.SEEN, observation=response(bench, request))
     assert (bench.row.pair.emias.ref, bench.row.pair.emias.presence) == ("made", Presence.HERE)
+
+
+@pytest.mark.parametrize(("deleted", "presence"), [("made", Presence.HERE), ("theirs", Presence.GONE)])
+def test_read_back_of_a_tombstone_ends_only_the_record_that_the_pair_has(
+    bench: Bench, deleted: str, presence: Presence
+) -> None:
+    request = entered_in_target(bench, deleted=False)
+    gone = msgspec.structs.replace(response(bench, request, deleted), version=2, doc=None)
+    apply_result(bench, request, SendResult.SEEN, observation=gone)
+    assert (bench.row.pair.emias.ref, bench.row.pair.emias.presence) == ("theirs", presence)
 
 
 @pytest.mark.parametrize("unconfirmed", [False, True])

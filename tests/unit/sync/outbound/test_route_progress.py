@@ -95,6 +95,15 @@ def test_third_bad_record_counts_even_in_the_batch_of_a_success(tx):
     assert failing_after(tx, write("put result", 3, STATUS_500), write("create result")) == [3]
 
 
+def test_only_bad_records_since_the_last_good_correction_add_up(tx):
+    for pair in range(3):
+        failing_after(tx, write("put result", pair, STATUS_500))
+        assert failing_after(tx, write("create result")) == []
+        failing_after(tx, write("put result"))
+    for pair, failing in ((3, []), (4, []), (5, [5])):
+        assert failing_after(tx, write("put result", pair, STATUS_500), write("create result")) == failing
+
+
 def test_excused_correction_counts_again_as_a_retraction(tx):
     failing_after(tx, write("put result", 1, STATUS_500))
     assert failing_after(tx, write("create slot")) == []

@@ -382,6 +382,17 @@ async def test_counters_track_rows(state: Database) -> None:
     assert await state.read(deliveries.pending) == state_counts | {"dead": 0}
 
 
+async def test_failed_delivery_that_is_still_retried_counts_once(state: Database) -> None:
+    rows = [due(1), due(2, state="waiting"), due(3, state="dead"), due(4, state="dead"), due(5)]
+    for delivery in rows[:3]:
+        delivery.keeps_failing = 1
+    await state.write(lambda tx: pairs.save(tx, CIPHER, [row(number, None) for number in range(1, 6)]))
+    await state.write(lambda tx: deliveries.save(tx, rows))
+    state_counts = {"due": 1, "in_flight": 0, "waiting": 0, "awaiting_answer": 0, "dead": 4}
+    assert await state.read(deliveries.pending) == state_counts
+    assert [delivery.pair for delivery in await state.read(deliveries.list_failed)] == [1, 2, 3, 4]
+
+
 async def test_parents_are_claimed_before_their_children(state: Database) -> None:
     def claimed(tx: Transaction) -> list[int]:
         first = deliveries.query_first_ranks(tx, "emias", ["visit", "policy"])()

@@ -154,7 +154,7 @@ class DeliveryState(DescribedEnum):
     )
     FAILED = (
         "dead",
-        _("it has been failing for 72 hours, until the record changes or an operator retries it"),
+        _("it has been failing for 72 hours; only an update or a deletion is still retried"),
     )
 
 

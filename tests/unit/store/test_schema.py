@@ -96,6 +96,22 @@ def test_upgrade_starts_the_review_of_stored_results(tmp_path: Path, kind: str, 
         assert database.execute("SELECT * FROM membership").fetchall() == [("Observation-o", "r", None)]
 
 
+def test_upgrade_resumes_the_failed_deliveries_of_displayed_copies(tmp_path: Path) -> None:
+    path = tmp_path / "state.db"
+    older_state(path, "0062")
+    with closing(sqlite3.connect(path)) as database, database:
+        database.executemany(
+            "INSERT INTO delivery (pair, state, replaces_copy, side, kind, rank, token, not_before, "
+            "attempts, first_at, reason, correlation) "
+            "VALUES (?,?,?, 'gosuslugi', 'result', 1, 0, 0, 9, 5, '', '')",
+            [(1, "dead", 1), (2, "dead", 0), (3, "waiting", 1)],
+        )
+    upgrade.upgrade(path, keep_copy=False)
+    with closing(sqlite3.connect(path)) as database:
+        rows = database.execute("SELECT state, keeps_failing, first_at FROM delivery ORDER BY pair")
+        assert rows.fetchall() == [("due", 1, 5), ("dead", 0, 5), ("waiting", 0, 5)]
+
+
 def test_upgrade_is_aborted_if_backup_fails(tmp_path: Path) -> None:
     path = tmp_path / "state.db"
     older_state(path)

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from medmost.domain.record import BOTH
-from medmost.domain.states import DeliveryState, Presence
+from medmost.domain.states import Presence
 from medmost.features.audit.confirmation import Candidate, CandidateVerdict
 from medmost.features.audit.known_state import find_known_pairs
 from medmost.features.audit.schemas import MISSING_AT, AuditFinding, What
@@ -40,7 +40,7 @@ def explain_by_trial(
         pair_ids |= {positions[location]: owner.pair for location, owner in known.items()}
     rows = context.load_pairs(tx, set(pair_ids.values()))
     pending = deliveries.of_pairs(tx, rows).values()
-    failed = {delivery.pair for delivery in pending if delivery.state == DeliveryState.FAILED}
+    failed = {delivery.pair for delivery in pending if delivery.is_failed}
     return {
         position: verdict
         for position, pair in pair_ids.items()

@@ -2,5 +2,5 @@
 
 - Commands: `medmost failed-deliveries list`, `retry` and `drop`.
 - Pages: none. A task's page posts to `/dead`.
-- Tables: none of its own. Failed deliveries are the rows of `delivery` in the state `dead`.
+- Tables: none of its own. Failed deliveries are the rows of `delivery` that match `IS_FAILED`.
 """

@@ -6,7 +6,6 @@ from msgspec import UNSET
 
 from medmost.app import App
 from medmost.domain.errors import Fatal
-from medmost.domain.states import DeliveryState
 from medmost.features.common.service import (
     build_record_filter,
     deliver,
@@ -97,11 +96,8 @@ def retry_or_drop(tx: Transaction, app: App, ids: list[str], actor: str, *, drop
     work = UnitOfWork(tx, app.context, "dead.drop" if drop else "dead.retry")
     for row in _load_failed_deliveries(work, ids):
         if not drop:
-            row.state = DeliveryState.DUE
-            row.first_at = work.now
-            row.attempts = 0
             row.reason = ""
-            work.save_delivery(row)
+            work.restart_delivery(row)
             continue
         releases.abandon_delivery(work, row)
     finish(work, ids=ids, actor=actor)
@@ -113,7 +109,7 @@ def _load_failed_deliveries(work: UnitOfWork, ids: list[str]) -> list[deliveries
     for id_ in ids:
         pair, __, side = str(id_).partition(".")
         row = work.deliveries.get((int(pair), side)) if pair.isdigit() else None
-        if row is None or row.state != DeliveryState.FAILED:
+        if row is None or not row.is_failed:
             raise Fatal("MM-CLI-DEAD", _("no such failed delivery: {id}").format(id=id_))
         failed_deliveries.append(row)
     return failed_deliveries

@@ -35,8 +35,8 @@ def _count_in_state(tx: Transaction, kind: str, state: str, read_at: float) -> i
         "AND (rank, pair) > (?, ?) ORDER BY rank, pair"
     )
     count_query = (
-        f"SELECT COUNT(*) FROM (SELECT state, rank, first_at, reason {following} LIMIT {PAGE_SIZE}) AS page "
-        "WHERE (rank >= ? OR first_at <= ?) "
+        f"SELECT COUNT(*) FROM (SELECT state, rank, first_at, reason, keeps_failing {following} "
+        f"LIMIT {PAGE_SIZE}) AS page WHERE keeps_failing = 0 AND (rank >= ? OR first_at <= ?) "
         f"AND NOT (state = 'waiting' AND ({' OR '.join(['reason LIKE ?'] * len(_HELD))}))"
     )
     end_query = f"SELECT rank, pair {following} LIMIT 1 OFFSET {PAGE_SIZE - 1}"

@@ -193,7 +193,7 @@ NOTIFICATIONS: Final = {
         NotificationText(
             "Since {since}, the system has permanently rejected writes: {count}. Data type: {kind}, "
             "code: {code}.\n"
-            "These records need review and are not retried until they change.\n"
+            "These records need review.\n"
             "What to do: open “Tasks” in the web console."
         ),
     ),

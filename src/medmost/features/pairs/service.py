@@ -15,7 +15,7 @@ from medmost.domain.insurance import DIFFERENCES
 from medmost.domain.kinds import Kind, Style
 from medmost.domain.reasons import Reason, reasons_of, review_reason, review_reasons
 from medmost.domain.record import BOTH, POLICY, Pair, Problem, Side, SideState
-from medmost.domain.states import PairState, View
+from medmost.domain.states import DeliveryState, PairState, View
 from medmost.domain.wait_reasons import explain
 from medmost.features.common.service import (
     build_record_filter,
@@ -312,7 +312,7 @@ def _delivery(row: deliveries.Delivery, pair: Pair, include_values: bool) -> Pai
     message = explain(row.reason)
     return PairDelivery(
         side=row.side,
-        state=row.state,
+        state=DeliveryState.FAILED if row.is_failed else row.state,
         attempts=row.attempts,
         since=row.first_at,
         next=row.not_before,

@@ -9,6 +9,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
 
 from medmost.store.controls.task_items import end_waits
+from medmost.store.records.deliveries import IS_FAILED
 from medmost.store.rows import insert_statement
 from medmost.store.transaction import Transaction, query_in
 
@@ -101,7 +102,7 @@ def listed_pairs(tx: Transaction, kinds: Sequence[str], states: Sequence[str]) -
     query = (
         f"SELECT id FROM pair WHERE kind IN ({kind_placeholders}) AND state IN ({state_placeholders}) "
         f"UNION SELECT pair FROM conflict WHERE state = 'open' AND kind IN ({kind_placeholders}) "
-        "UNION SELECT pair FROM delivery WHERE state = 'dead' UNION SELECT pair FROM document "
+        f"UNION SELECT pair FROM delivery WHERE {IS_FAILED} UNION SELECT pair FROM document "
         "UNION SELECT pair.id FROM link JOIN pair ON pair.patient_index = link.policy_index "
         "WHERE pair.kind = 'policy' ORDER BY 1"
     )

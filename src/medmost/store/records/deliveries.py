@@ -27,6 +27,8 @@ immediately each time it is deferred and would send requests to an overloaded sy
 """
 RELAY_SECONDS = 30.0
 """Time after which a published delivery that is still due is published again."""
+IS_FAILED = "(state = 'dead' OR keeps_failing = 1)"
+"""`Delivery.is_failed` in SQL. Each of the two conditions has an index."""
 
 
 class Delivery(msgspec.Struct):
@@ -46,15 +48,21 @@ class Delivery(msgspec.Struct):
     triggers: str = ""  # see `sync.pairs.delivery_labels`
     clinic: str = ""
     replaces_copy: int = 0  # 1 if Gosuslugi displays an earlier copy of this personal record
+    keeps_failing: int = 0  # 1 if it is a failed delivery that is still retried (rule: failing-writes-age)
+
+    @property
+    def is_failed(self) -> bool:
+        """Whether the delivery is listed as failed and has a task."""
+        return self.state == DeliveryState.FAILED or bool(self.keeps_failing)
 
 
 COLUMNS = (
     "pair, side, kind, rank, state, token, attempts, first_at, not_before, lease_until, reason, "
-    "correlation, let_through, triggers, clinic, replaces_copy"
+    "correlation, let_through, triggers, clinic, replaces_copy, keeps_failing"
 )
 _ASSIGNMENTS = ", ".join(f"{name} = excluded.{name}" for name in COLUMNS.split(", ")[2:])
 _SAVE = (
-    f"INSERT INTO delivery ({COLUMNS}) VALUES (?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?) "
+    f"INSERT INTO delivery ({COLUMNS}) VALUES (?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?) "
     f"ON CONFLICT (pair, side) DO UPDATE SET {_ASSIGNMENTS}, "
     # Only a due row stays marked as published. A claim can postpone a row without saving it as in flight.
     "relayed_until = CASE excluded.state WHEN 'due' THEN delivery.relayed_until END"
@@ -118,7 +126,7 @@ def count_failed(tx: Transaction, kinds: Sequence[str] = (), record_filter: Reco
 def _failed_filter(kinds: Sequence[str], record_filter: RecordFilter) -> tuple[str, list[Any]]:
     where, values = record_filter.where("pair", "first_at")
     kind_filter = f"AND kind IN ({','.join('?' * len(kinds))}) " if kinds else ""
-    return f"state = 'dead' {kind_filter}{where}", [*kinds, *values]
+    return f"{IS_FAILED} {kind_filter}{where}", [*kinds, *values]
 
 
 def save(tx: Transaction, rows: Iterable[Delivery]) -> None:
@@ -142,6 +150,7 @@ def save(tx: Transaction, rows: Iterable[Delivery]) -> None:
                 row.triggers,
                 row.clinic,
                 row.replaces_copy,
+                row.keeps_failing,
             )
             for row in rows
         ],
@@ -304,26 +313,34 @@ def claim_where(tx: Transaction, condition: str, values: Sequence[object], until
 
 
 _COUNT_NOT_DUE = " UNION ALL ".join(
-    f"SELECT '{state}', COUNT(*) FROM delivery WHERE state = '{state}'"
+    f"SELECT '{state}' AS state, COUNT(*) AS number FROM delivery WHERE state = '{state}'"
     for state in DeliveryState
     if state != DeliveryState.DUE
+)
+_COUNT_RETRIED_AS_FAILED = (
+    "SELECT state, -1 FROM delivery WHERE keeps_failing = 1 "
+    "UNION ALL SELECT 'dead', 1 FROM delivery WHERE keeps_failing = 1"
 )
 
 
 def pending(tx: Transaction) -> dict[str, int]:
-    """Return the number of deliveries in each state.
+    """Return the number of deliveries in each state. Every failed delivery counts as `dead`.
 
     PostgreSQL maintains the counts. On SQLite, the number of due deliveries is derived from the total,
     because they make up nearly all of a large backlog and counting an entire table is several times faster.
     """
-    if is_shared(tx):
-        query = (
-            "SELECT state, CAST(SUM(number) AS BIGINT) FROM tally_change WHERE what = 'outbox' GROUP BY state"
-        )
-        return {state.value: 0 for state in DeliveryState} | dict(tx.execute(query).fetchall())
-    counts = dict(tx.execute(_COUNT_NOT_DUE).fetchall())
-    total = tx.execute("SELECT COUNT(*) FROM delivery").fetchone()[0]
-    return {DeliveryState.DUE.value: total - sum(counts.values()), **counts}
+    stored = (
+        "SELECT state, number FROM tally_change WHERE what = 'outbox'" if is_shared(tx) else _COUNT_NOT_DUE
+    )
+    query = (
+        f"SELECT state, CAST(SUM(number) AS BIGINT) FROM ({stored} UNION ALL {_COUNT_RETRIED_AS_FAILED}) "
+        "AS part GROUP BY state"
+    )
+    counts = {state.value: 0 for state in DeliveryState} | dict(tx.execute(query).fetchall())
+    if not is_shared(tx):
+        total = tx.execute("SELECT COUNT(*) FROM delivery").fetchone()[0]
+        counts[DeliveryState.DUE] += total - sum(counts.values())
+    return counts
 
 
 def next_wake(tx: Transaction) -> float | None:

@@ -32,7 +32,7 @@ ALTERED_TABLES = {
     "0057": ("delivery", "pair_cause"),
     "0061": ("drift", "missing_value"),
     "0062": ("booking", "document", "journal", "pair", "policy_check"),
-    "0063": ("membership",),
+    "0063": ("delivery", "membership"),
 }
 """The existing tables whose reads a migration blocks, by revision."""
 FIRST_READ_TABLE = "setting"

@@ -211,6 +211,7 @@ delivery = Table(
     Column("triggers", String, nullable=False, server_default=""),  # see sync.pairs.delivery_labels
     Column("clinic", String, nullable=False, server_default=""),  # for triggers and citizens' requests
     Column("replaces_copy", INT64, nullable=False, server_default="0"),
+    Column("keeps_failing", INT64, nullable=False, server_default="0"),
     PrimaryKeyConstraint("pair", "side"),
     Index("delivery_first", "first_at"),  # finds the oldest delivery
     # A claim selects a few rows from a backlog of any size, so it must not scan the table.
@@ -219,6 +220,7 @@ delivery = Table(
     Index("delivery_relayed", "side", "relayed_until", **where("relayed_until is not null")),
     Index("delivery_let_through", "side", "state", "kind", "rank", "pair", **where("let_through != ''")),
     Index("delivery_replaces_copy", "kind", "pair", **where("replaces_copy = 1")),
+    Index("delivery_keeps_failing", "keeps_failing", **where("keeps_failing = 1")),
 )
 
 unknown_key = Table(

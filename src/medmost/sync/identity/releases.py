@@ -101,6 +101,7 @@ def abandon_delivery(work: UnitOfWork, delivery: Delivery) -> None:
     row = work.rows[delivery.pair]
     row.pair.gosuslugi.sent = row.pair.emias.sent = None
     row.pair.rejection = Rejection(delivery.side, "dropped", delivery.reason)
+    work.restart_delivery(delivery)  # it remains if the outdated copy must now be retracted
     replan(work, row)
 
 

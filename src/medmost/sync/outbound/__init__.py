@@ -26,7 +26,8 @@ Results are committed in batches (`results`). A successful write updates the bas
 that it sent (rule: settle-per-field). A transient failure is retried with exponential backoff and jitter, and
 never earlier than the system's `Retry-After` allows. A rejected write is held for manual review, unless its
 cause may be temporary or the kind defines an `on_refused` action. A delivery that is still failing after 72
-hours becomes a failed delivery (state `dead`) and is no longer retried automatically (`write_errors`).
+hours becomes a failed delivery (`write_errors`). Its retries stop if it is a create, and continue if it is an
+update or a delete (rule: failing-writes-age).
 
 One loop per side drives these steps (`deliver`). By default, an in-process signal wakes the loop, which also
 polls the outbox every second. If a message broker is configured, `broker_relay` publishes the pair IDs of due

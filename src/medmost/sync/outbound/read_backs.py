@@ -12,6 +12,7 @@ from medmost.domain import pairing
 from medmost.domain.record import Observation, Side
 from medmost.domain.rereads import Verdict, next_wait
 from medmost.domain.states import Hold, Presence
+from medmost.domain.traffic.rate_limits import MAX_FAST_RETRIES, retry_delay
 from medmost.domain.wait_reasons import WaitReason
 from medmost.sync.drift import schema_drift
 from medmost.sync.drift.held_fields import apply_field_holds
@@ -30,10 +31,12 @@ from medmost.sync.waits import slot_waits
 from medmost.sync.waits.postpone import (
     PARENT_REASON_PREFIX,
     PARENT_RETRY_SECONDS,
+    is_overdue,
 )
 
 NOT_FOUND = "not_found"
 DUPLICATE_KEY_CODE = "MM-TWIN"
+VERSION_CONFLICT = "MM-SYS-STALE"
 UNREADABLE_RETRY_SECONDS = 600.0  # seconds; a new version of the record ends the wait immediately
 READS_PER_WAIT = 4  # how often a request checks its suspected record before the suspicion is confirmed
 
@@ -74,7 +77,7 @@ def handle_read_back(attempt: Attempt, observed: MappedObservation | None) -> No
     )
     # The read has shown whether the write was applied (rule: unanswered-until-seen).
     if attempt.target.sent is None:
-        attempt.finish()
+        _continue_after_read(attempt)
         return
     # The record is invalid, so its values cannot show whether the write was applied.
     if attempt.target.problems:
@@ -83,6 +86,24 @@ def handle_read_back(attempt: Attempt, observed: MappedObservation | None) -> No
         # The write is not visible yet, but it can still be applied until its deadline.
         attempt.retry_at(max(work.now + 0.2, attempt.target.sent.until), WaitReason.UNANSWERED)
     replan(work, attempt.row)
+
+
+def _continue_after_read(attempt: Attempt) -> None:
+    """Plan the next write. A write that has left the record unchanged counts as a failed attempt."""
+    request = attempt.request
+    delivery = attempt.delivery
+    has_failed = request.op != "create" and attempt.target.version == request.expected
+    if not has_failed or not (
+        delivery.attempts > MAX_FAST_RETRIES or is_overdue(attempt.work, attempt.pair, delivery)
+    ):
+        attempt.finish()
+        return
+    if request.unconfirmed:  # the delay has preceded this read
+        attempt.retry_in(0.0, delivery.reason)
+    else:  # the system keeps reporting a version conflict
+        delay_seconds = retry_delay(delivery.attempts, attempt.work.context.jitter(), is_correction=True)
+        attempt.retry_in(delay_seconds, VERSION_CONFLICT)
+    replan(attempt.work, attempt.row)
 
 
 # ---------------------------------------------------------------- the search for a create found a record

@@ -7,6 +7,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from functools import partial
 
 from medmost.domain import decisions, pairing
 from medmost.domain.errors import Refused, Transient
@@ -64,7 +65,8 @@ def _handle_transient_error(attempt: Attempt, error: Transient, jitter: Callable
         if not attempt.request.search_first:  # this was the first create, so the next is the first to be sent
             attempt.target.create_sent = False
     # Deliveries delayed by an outage become due as soon as the outage ends.
-    backoff = retry_delay if error.arrived else OUTAGE.wait
+    is_correction = attempt.request.op != "create"
+    backoff = partial(retry_delay, is_correction=is_correction) if error.arrived else OUTAGE.wait
     delay_seconds = backoff(attempt.delivery.attempts, jitter(), error.retry_after)
     is_throttled = error.code in THROTTLED_CODES
     # A request that only gave way to the rate limit must not make the system look unreachable.

@@ -12,6 +12,8 @@ from medmost.domain.reasons import FORBIDDING, Reason
 from medmost.domain.record import BOTH, Pair, Side
 from medmost.domain.safety_stops import ChangeType
 from medmost.domain.states import DeliveryState, Hold, Presence
+from medmost.domain.traffic.priorities import URGENT_RANK
+from medmost.domain.traffic.rate_limits import MAX_FAST_RETRIES
 from medmost.domain.visibility import is_on_display
 from medmost.domain.wait_reasons import WaitReason
 from medmost.store.records.deliveries import Delivery
@@ -22,6 +24,9 @@ from medmost.sync.pairs.planning import Plan
 from medmost.sync.pairs.trial_holds import holds_only_set_aside
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 
+_REQUESTED_WAITS = ("MM-SYS-LIMIT", "MM-SYS-WAIT", WaitReason.ACCEPTED)
+"""The waits whose length the system has chosen."""
+
 
 def label_deliveries(work: UnitOfWork, row: PairRow, plan: Plan) -> None:
     """Update the rank, the triggers, the clinic and `replaces_copy` of each delivery of a pair."""
@@ -29,6 +34,15 @@ def label_deliveries(work: UnitOfWork, row: PairRow, plan: Plan) -> None:
     for side in BOTH:
         if (delivery := work.delivery(pair.id, side)) is None:
             continue
+        # The copy has become wrong in a new way, for example through a withdrawal of consent.
+        if plan.retracts and delivery.rank > URGENT_RANK:
+            end_backoff(work, delivery)
+        # A delivery that has stopped must not leave a wrong copy on display (rule: failing-writes-age).
+        has_record = pair.side(side).presence == Presence.HERE
+        if plan.retracts and delivery.state == DeliveryState.FAILED and has_record:
+            delivery.state = DeliveryState.DUE
+            delivery.keeps_failing = 1
+            work.save_delivery(delivery)
         work.promote_delivery(delivery, rank_of(work.context, pair, side, work.now, retracts=plan.retracts))
         kind = work.context.kind(pair.kind)
         replaces_copy = int(side is Side.GOSUSLUGI and kind.personal and is_on_display(pair))
@@ -49,6 +63,16 @@ def label_deliveries(work: UnitOfWork, row: PairRow, plan: Plan) -> None:
             if delivery.state == DeliveryState.WAITING and delivery.reason == WaitReason.STOP:
                 delivery.state = DeliveryState.DUE  # the stop may no longer apply
             work.save_delivery(delivery)
+
+
+def end_backoff(work: UnitOfWork, delivery: Delivery) -> None:
+    """Let a new write start without the long delays that the failures of an earlier one have caused."""
+    if delivery.attempts <= MAX_FAST_RETRIES or delivery.reason in _REQUESTED_WAITS:
+        return
+    delivery.attempts = 0
+    if delivery.state == DeliveryState.WAITING:
+        delivery.state = DeliveryState.DUE
+    work.save_delivery(delivery)
 
 
 def _label_set_aside(work: UnitOfWork, delivery: Delivery, *, is_set_aside: bool) -> None:

@@ -97,16 +97,25 @@ def wait(
     """Postpone a delivery until the Unix timestamp `until`.
 
     If `may_fail` is true, a delivery whose retry period of three days has ended becomes a failed delivery and
-    requires manual review.
+    requires manual review. The update or deletion of a record is still retried (rule: failing-writes-age).
     """
     delivery.state = DeliveryState.WAITING
     delivery.not_before = until
     delivery.reason = reason
-    if may_fail and work.now - _start_retry_period(work, row.pair, delivery) > FAIL_AFTER_SECONDS:
-        delivery.state = DeliveryState.FAILED
-        work.emit_event("dead", delivery.side, delivery.kind, "MM-DELIVERY-DEAD")
+    if may_fail and is_overdue(work, row.pair, delivery):
+        if not delivery.is_failed:
+            work.emit_event("dead", delivery.side, delivery.kind, "MM-DELIVERY-DEAD")
+        if delivery.keeps_failing or row.pair.side(Side(delivery.side)).presence == Presence.HERE:
+            delivery.keeps_failing = 1
+        else:
+            delivery.state = DeliveryState.FAILED
     work.save_delivery(delivery)
     work.dirty.add(row.pair.id)
+
+
+def is_overdue(work: UnitOfWork, pair: Pair, delivery: Delivery) -> bool:
+    """Return whether a delivery's retry period has ended. Call this only after a failed attempt."""
+    return work.now - _start_retry_period(work, pair, delivery) > FAIL_AFTER_SECONDS
 
 
 def _start_retry_period(work: UnitOfWork, pair: Pair, delivery: Delivery) -> float:

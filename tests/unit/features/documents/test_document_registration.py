@@ -16,7 +16,7 @@ from medmost.features.documents.cda.parse import organization_and_patient
 from medmost.features.documents.remd.blocked_organizations import active_blocks, block_organization
 from medmost.store.channels import documents
 from medmost.store.channels.documents import StoredDocument
-from medmost.store.records import pairs
+from medmost.store.records import deliveries, pairs
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
@@ -513,8 +513,8 @@ async def test_server_fault_that_never_ends_fails_the_delivery(tmp_path: Path, i
             clock.at += 86400
             await deliver(env)
         remd._soap._transport = register
-        states = await env.database.read(lambda tx: tx.execute("SELECT state FROM delivery").fetchall())
-        assert states == [("dead",)]
+        (failed,) = await env.database.read(deliveries.list_failed)
+        assert failed.state == ("waiting" if is_correction else "dead")  # a correction is still retried
 
 
 async def test_correction_that_is_registered_despite_a_fault_is_not_sent_again(tmp_path: Path) -> None:

@@ -117,6 +117,8 @@ CARD_RESTORED, TAKEN_OVER, RELINKED, HISTORY_ROLLBACK = CARD_EVENTS = (
 """A plan that forces one of these events is run by `cards.py`."""
 UNTIDY = "untidy data"
 """A plan that forces this is run by `untidy.py`."""
+FAILING_WRITES = "one record's writes fail"
+"""A plan that forces this is run by `failing_writes.py`."""
 SWAP, SYSTEM_RESTORE, DATABASE_ROLLBACK = RESTORE_EVENTS = (
     "swapped",
     "system restored",

@@ -28,12 +28,14 @@ from medmost.store.history import journal
 from medmost.store.records import deliveries, links
 from medmost.store.records.ended_consents import ConsentHistory
 from medmost.sync.inbound import unstored_versions, webhooks
-from medmost.sync.outbound import final_rejections, send
+from medmost.sync.outbound import final_rejections, read_backs, send
+from medmost.sync.outbound.attempt import Attempt
 from medmost.sync.pairs import planning
 from medmost.systems.adapter.system import DeclarativeSystem
 from medmost.systems.contract import Write
 from medmost.systems.http.limits import CallLimits
 from simulation.effect_log import UNMAPPED_FIELD
+from simulation.faults import FAILING_WRITES
 from simulation.runner import Plan
 from simulation.transport import SimTransport
 
@@ -417,5 +419,22 @@ def retry_abandoned_silently(patch: Patch) -> None:
         return (
             replace(row, state=DeliveryState.FAILED, reason="") if row.state == DeliveryState.WAITING else row
         )
+
+    wrap(patch, deliveries, "save", lambda original, tx, rows: original(tx, [abandon(row) for row in rows]))
+
+
+@violates("unnoticed", "results", forced=(FAILING_WRITES,))
+def read_back_restarts_the_age(patch: Patch) -> None:
+    def faulty(attempt: Attempt) -> None:
+        attempt.work.drop_delivery(attempt.pair.id, attempt.side)
+        attempt.finish()
+
+    patch(read_backs, "_continue_after_read", faulty)
+
+
+@violates("not-healed", "results", forced=(FAILING_WRITES,))
+def failed_correction_is_abandoned(patch: Patch) -> None:
+    def abandon(row: deliveries.Delivery) -> deliveries.Delivery:
+        return replace(row, state=DeliveryState.FAILED) if row.keeps_failing else row
 
     wrap(patch, deliveries, "save", lambda original, tx, rows: original(tx, [abandon(row) for row in rows]))

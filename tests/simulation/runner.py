@@ -39,6 +39,7 @@ from simulation.documents import (
 from simulation.effect_log import EffectLog
 from simulation.faults import (
     CARD_EVENTS,
+    FAILING_WRITES,
     IDENTITY_EVENTS,
     LONG_FAULTS,
     ON_REQUEST,
@@ -156,6 +157,8 @@ def campaign_plan(seed: int) -> Plan:
         )
     if seed % 20 == 18:
         return replace(plan, forced_faults=(UNTIDY,))
+    if seed % 20 == 8:
+        return replace(plan, forced_faults=(FAILING_WRITES,))
     if seed % 10 in (5, 9):
         return replace(plan, forced_faults=IDENTITY_EVENTS + (CARD_EVENTS if seed % 10 == 9 else ()))
     if seed % 10 == 0:
@@ -205,6 +208,7 @@ class Simulation:
 
     process_class = Process
     log_class = EffectLog
+    portal_class: type[Gosuslugi] = Gosuslugi
     clinic_class: type[Emias] = Emias
     stop_when: StopCondition | None = None
 
@@ -235,7 +239,7 @@ class Simulation:
         self.trace = hashlib.blake2b(digest_size=16)
         self.event_log: list[str] | None = None
         self.systems: dict[str, SystemModel] = {}
-        for cls in (Gosuslugi, self.clinic_class):
+        for cls in (self.portal_class, self.clinic_class):
             system = cls(self.loop.time, self._rules(cls.side), natural_key)
             system.on_effect = self._on_effect
             system.defer = lambda apply_write: self.loop.schedule(
@@ -1038,6 +1042,10 @@ def simulation_class_for(plan: Plan) -> type[Simulation]:
         from simulation.cards import CardSimulation  # avoids a circular import
 
         return CardSimulation
+    if FAILING_WRITES in plan.forced_faults:
+        from simulation.failing_writes import FailingWritesSimulation  # avoids a circular import
+
+        return FailingWritesSimulation
     if UNTIDY in plan.forced_faults:
         from simulation.untidy import UntidySimulation  # avoids a circular import
 

@@ -18,6 +18,8 @@ from medmost.store.records import cursors, pending_reads
 from medmost.store.records.pairs import PairRow
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 
+CATCH_UP_SECONDS = 60.0  # after this time, an unreachable clinic no longer delays the rejection of a booking
+
 
 class FirstPolls:
     """The checks for the deliveries of one claim. They query the cursors only if a delivery needs them."""
@@ -37,7 +39,16 @@ class FirstPolls:
         finished_at = self._finish_times.get((side.value, pair.kind))
         if finished_at is None or self._may_miss_holder(pair):
             return True
+        # Staff may have entered the visit while medmost was stopped.
+        if rejects_booking and self._is_catching_up(row, finished_at):
+            return True
         return Hold.ORPHANED in pair.holds and self._may_find_source(row, finished_at)
+
+    def _is_catching_up(self, row: PairRow, finished_at: float) -> bool:
+        """Return whether this process has just started, and has read a booking but not the clinic's list."""
+        started_at = self._work.context.started_at
+        found_at = row.observed_at.get(Side.GOSUSLUGI.value, 0.0)
+        return finished_at < started_at <= found_at <= self._work.now < started_at + CATCH_UP_SECONDS
 
     def _may_find_source(self, row: PairRow, finished_at: float) -> bool:
         """Return whether EMIAS has not been read to the end since an orphaned copy was found."""

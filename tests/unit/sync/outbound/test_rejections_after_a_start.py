@@ -1,0 +1,35 @@
+"""After a shutdown, a booking without a link is rejected only once the clinic's new visits have been read."""
+
+import pytest
+
+from medmost.domain.appointments.table import UnlinkedBookings
+from medmost.domain.record import Side
+from medmost.sync.outbound.first_polls import CATCH_UP_SECONDS
+from support.memory.app import ManualClock, memory_env
+from support.memory.clinic import FIRST
+from support.memory.patients import visit, visits
+
+
+@pytest.mark.parametrize(
+    ("clinic", "status"), [("has it", "booked"), ("lacks it", "rejected"), ("down", "rejected")]
+)
+async def test_booking_made_during_a_shutdown_waits_for_the_clinics_list(tmp_path, clinic, status):
+    clock = ManualClock()
+    async with memory_env(tmp_path, clock=clock) as env:
+        await env.synchronize()
+    env.gosuslugi.put("visit", visit(Side.GOSUSLUGI, FIRST, 9))
+    if clinic == "has it":
+        env.emias.put("visit", visit(Side.EMIAS, FIRST, 9))
+    clock.at += 600
+    async with memory_env(
+        tmp_path, clock=clock, systems=env.systems, unlinked_bookings=UnlinkedBookings.DECLINE
+    ) as restarted:
+        deliverer = restarted.engine.deliverers[Side.GOSUSLUGI]
+        await restarted.engine.pollers[Side.GOSUSLUGI].poll_once("visit")
+        await deliverer.run_until_idle(0.0)
+        assert visits(restarted, Side.GOSUSLUGI) == [(FIRST, 9, "booked")]
+        if clinic != "down":
+            await restarted.engine.pollers[Side.EMIAS].poll_once("visit")
+        clock.at += CATCH_UP_SECONDS / (1 if clinic == "down" else 2)
+        await deliverer.run_until_idle(0.0)
+        assert visits(restarted, Side.GOSUSLUGI) == [(FIRST, 9, status)]

@@ -12,8 +12,9 @@ from __future__ import annotations
 from collections.abc import AsyncIterator, Mapping
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
-from datetime import UTC, date, datetime
+from datetime import UTC, date, datetime, timedelta
 from functools import cache
+from itertools import count
 from pathlib import Path
 from typing import Any
 
@@ -212,8 +213,11 @@ async def memory_env(
         raise
     database.keys = key_ring.CipherKeys(context.cipher)
 
+    calls = count()
+
     def now() -> datetime:
-        return datetime.fromtimestamp(context.clock.now(), UTC)
+        """Return the test's time. Changes keep their order even if its clock stands still."""
+        return datetime.fromtimestamp(context.clock.now(), UTC) + timedelta(microseconds=next(calls))
 
     systems = systems or {side: MemorySystem(side, now) for side in BOTH}
     engine = Engine(

@@ -5,7 +5,9 @@ from __future__ import annotations
 import msgspec
 import pytest
 
+from medmost.config.system_files import with_channels
 from medmost.domain.appointments.answers import CANCELLED_BY_CLINIC, SLOT_TAKEN
+from medmost.domain.horizon import starts_at
 from medmost.domain.record import Observation, Side
 from medmost.domain.states import Presence
 from support.engine.bench import NUMBER, Bench
@@ -58,3 +60,13 @@ def test_visit_that_the_clinic_canceled_is_not_taken_for_deleted(bench):
 def test_copy_of_a_directory_record_is_not_held(bench):
     bench.context.mappings["organization"] = mappings()["organization"]
     assert receive_orphan(bench, "organization", Side.GOSUSLUGI, example("organization")).hold is None
+
+
+@pytest.mark.parametrize(
+    ("channel", "starts_in", "is_lost"), [("fer", 1, True), ("fer", 0, False), ("none", 1, False)]
+)
+def test_only_an_upcoming_visit_with_fer_has_a_lost_booking(bench, channel, starts_in, is_lost):
+    bench.context.mappings.update(with_channels(bench.context.mappings, {"visit": channel}))
+    fields = bench.users.new_fields("visit", NUMBER)
+    bench.clock.at = starts_at(bench.context.kind("visit"), fields) - starts_in
+    assert bool(receive_orphan(bench, "visit", Side.EMIAS, fields).lost_booking_until) == is_lost

@@ -18,6 +18,7 @@ KNOWN_LIMITS = {
     2: ["not-booked: visits gv13 (метка 13) is booked only at gosuslugi"],
     # The restored clinic gives a lost visit's ID to a new visit, and edits that before medmost reads it.
     # That looks like a change of the lost visit, so its copy is withdrawn (docs/en/limits.md).
+    5: ["lost: метка 31 is missing from a system"],
     21: ["lost: метка 2 is missing from a system"],
 }
 

@@ -48,7 +48,7 @@ class Claim:
         A new delivery of the same write waits, because its claim would otherwise end here again at once.
         """
         work = self.work
-        work.drop_delivery(self.row.pair.id, self.side)
+        work.drop_unplanned_delivery(self.row.pair, self.side)
         replan(work, self.row)
         following = work.delivery(self.row.pair.id, self.side)
         if following is None or self.planned is None:

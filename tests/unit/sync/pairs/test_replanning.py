@@ -681,3 +681,20 @@ def test_copy_that_makes_way_is_not_recreated_before_it_is_deleted(work: UnitOfW
     fields = example("visit")
     row = pair(work, "visit", gosuslugi=here("g", fields, must_recreate=True), emias=here("e", fields))
     assert (row.pair.gosuslugi.ref, row.state) == ("g", PairState.IN_SYNC)
+
+
+@pytest.mark.parametrize(("was_in_sync", "first_at"), [(False, 1.0), (True, None)])
+def test_correction_keeps_its_age_while_its_source_is_read_again(
+    work: UnitOfWork, was_in_sync: bool, first_at: float | None
+) -> None:
+    row = synced_pair(work)
+    agreed = row.pair.emias.current
+    corrected = row.pair.emias.current = example("policy", phone="+79990000001")
+    replan(work, row)
+    work.delivery(row.pair.id, Side.GOSUSLUGI).first_at = 1.0
+    for fields in (None, agreed, corrected) if was_in_sync else (None, corrected):
+        row.pair.emias.current = fields
+        replan(work, row)
+        assert behind(work, row) == ([Side.GOSUSLUGI] if fields is corrected else [])
+    assert work.delivery(row.pair.id, Side.GOSUSLUGI).first_at == (first_at or work.now)
+    assert not row.pair.outdated_since

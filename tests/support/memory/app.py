@@ -12,9 +12,8 @@ from __future__ import annotations
 from collections.abc import AsyncIterator, Mapping
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
-from datetime import UTC, date, datetime, timedelta
+from datetime import UTC, date, datetime
 from functools import cache
-from itertools import count
 from pathlib import Path
 from typing import Any
 
@@ -150,6 +149,11 @@ def _is_new_booking(doc: dict[str, Any]) -> bool:
     return doc.get("status") == "BOOKED" and "id" not in doc
 
 
+def _now() -> datetime:
+    """Return the real time, which medmost also uses, so that timestamps are consistent with its clock."""
+    return datetime.now(UTC)
+
+
 @cache
 def mappings() -> dict[str, KindMapping]:
     """Return the built-in mappings. They are immutable, so they are compiled only once."""
@@ -212,14 +216,7 @@ async def memory_env(
         await database.close()
         raise
     database.keys = key_ring.CipherKeys(context.cipher)
-
-    calls = count()
-
-    def now() -> datetime:
-        """Return the test's time. Changes keep their order even if its clock stands still."""
-        return datetime.fromtimestamp(context.clock.now(), UTC) + timedelta(microseconds=next(calls))
-
-    systems = systems or {side: MemorySystem(side, now) for side in BOTH}
+    systems = systems or {side: MemorySystem(side, _now) for side in BOTH}
     engine = Engine(
         context,
         database,

@@ -65,7 +65,7 @@ def _handle_transient_error(attempt: Attempt, error: Transient, jitter: Callable
         if not attempt.request.search_first:  # this was the first create, so the next is the first to be sent
             attempt.target.create_sent = False
     # Deliveries delayed by an outage become due as soon as the outage ends.
-    is_correction = attempt.request.op != "create"
+    is_correction = attempt.request.op != "create" or attempt.request.retracts
     backoff = partial(retry_delay, is_correction=is_correction) if error.arrived else OUTAGE.wait
     delay_seconds = backoff(attempt.delivery.attempts, jitter(), error.retry_after)
     is_throttled = error.code in THROTTLED_CODES

@@ -105,7 +105,8 @@ def wait(
     if may_fail and is_overdue(work, row.pair, delivery):
         if not delivery.is_failed:
             work.emit_event("dead", delivery.side, delivery.kind, "MM-DELIVERY-DEAD")
-        if delivery.keeps_failing or row.pair.side(Side(delivery.side)).presence == Presence.HERE:
+        has_record = row.pair.side(Side(delivery.side)).presence == Presence.HERE
+        if delivery.keeps_failing or has_record or row.pair.notice:
             delivery.keeps_failing = 1
         else:
             delivery.state = DeliveryState.FAILED

@@ -82,6 +82,22 @@ async def test_notice_is_created_once_although_a_response_is_lost(clinic, card, 
     assert (shown(env), env.emias.written("visit")) == ([(9, "rejected", answers.NOT_AT_CLINIC.ru)], [])
 
 
+async def test_notice_that_keeps_failing_gets_a_task_and_still_appears(clinic, card, monkeypatch):
+    env = clinic.env
+    await move_while_blocked(clinic, "revoked")
+    with monkeypatch.context() as failure:
+        failure.setattr(env.gosuslugi, "write", time_out)
+        for hours in (36, 35, 2):
+            await clinic.wait_minutes(4)
+            assert not await env.database.read(deliveries.list_failed)
+            clinic.clock.at += hours * 3600
+        await clinic.wait_minutes(4)
+        assert len(await env.database.read(deliveries.list_failed)) == 1
+    await clinic.wait_minutes(8)
+    assert shown(env) == [(9, "rejected", answers.NOT_AT_CLINIC.ru)]
+    assert not await env.database.read(deliveries.list_failed)
+
+
 async def test_notice_is_not_created_for_the_next_holder_of_the_number(clinic, card, monkeypatch):
     portal = clinic.env.gosuslugi
     portal.reject_writes("visit", "invalid", "", lambda _: len(portal.written("visit")) > 6)  # ends a loop

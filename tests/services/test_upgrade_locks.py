@@ -14,6 +14,7 @@ from alembic import command
 from structlog.testing import capture_logs
 
 from medmost.store.key_ring import VERSION_QUERY
+from medmost.store.records.deliveries import IS_FAILED
 from medmost.store.schema import migration_locks
 from medmost.store.schema.migration_locks import ALTERED_TABLES
 from medmost.store.schema.upgrade import (
@@ -185,3 +186,18 @@ def test_a_canceled_wait_ends_the_upgrade(fresh_postgresql):
             upgrader.cancel()
             assert isinstance(upgrade.exception(timeout=30), psycopg.errors.QueryCanceled)
         assert server_revision(operator) == "0056"
+
+
+def test_failed_deliveries_are_listed_without_a_scan_right_after_the_upgrade(fresh_postgresql):
+    with database_at(fresh_postgresql(), "0062") as connection:
+        connection.autocommit = True
+        connection.execute("ALTER TABLE delivery DISABLE TRIGGER USER, SET (autovacuum_enabled = off)")
+        connection.execute(
+            "INSERT INTO delivery (pair, side, kind, rank, state, token, attempts, first_at, not_before, "
+            "reason, correlation) SELECT n, 'gosuslugi', 'result', n, 'due', 0, 0, 0, 0, '', '' "
+            "FROM generate_series(1, 30000) AS n"
+        )
+        connection.execute("ANALYZE delivery")
+        upgrade_server(connection)
+        query = f"EXPLAIN SELECT * FROM delivery WHERE {IS_FAILED} ORDER BY pair, side LIMIT 1"  # noqa: S608
+        assert "delivery_keeps_failing" in str(connection.execute(query).fetchall())

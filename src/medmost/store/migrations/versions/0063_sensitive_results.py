@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from alembic import op
+
 from medmost.store.migrations import execute_all
 
 revision = "0063"
@@ -22,7 +24,12 @@ CREATE INDEX delivery_keeps_failing ON delivery (keeps_failing) WHERE keeps_fail
 UPDATE delivery SET state = 'due', keeps_failing = 1 WHERE replaces_copy = 1 AND state = 'dead';
 INSERT INTO setting (name, value) SELECT 'results.review', '{{}}' WHERE EXISTS (SELECT 1 FROM pair WHERE kind = 'result')
 """
+_ANY_DELIVERY = "SELECT 1 FROM delivery LIMIT 1"
 
 
 def upgrade() -> None:
     execute_all(STATEMENTS)
+    # Without statistics for the new column, PostgreSQL reads the whole outbox to list the failed deliveries.
+    connection = op.get_bind()
+    if connection.dialect.name == "postgresql" and connection.exec_driver_sql(_ANY_DELIVERY).first():
+        op.execute("ANALYZE delivery (keeps_failing)")

@@ -175,6 +175,10 @@ async def test_recent_deliveries_are_counted_across_pages(
     rows = [{"pair": n, "rank": n % 2 * FIRST_HISTORY_RANK, **common, **unsent} for n in range(1, 81)]
     await database.write(partial(insert, table="delivery", rows=rows))
     assert await database.read(partial(migration.count_recent, kinds=KINDS, read_at=1.8e9)) == 80
+    await database.write(
+        lambda tx: tx.execute("UPDATE delivery SET keeps_failing = 1 WHERE pair = 1").rowcount
+    )
+    assert await database.read(partial(migration.count_recent, kinds=KINDS, read_at=1.8e9)) == 79
 
 
 async def test_deleting_pairs_takes_few_statements(database: Database) -> None:

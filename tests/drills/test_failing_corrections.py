@@ -211,3 +211,17 @@ def test_discarded_correction_does_not_leave_the_wrong_copy(site):
         await site.recover(lambda: not site.shows("норма"))
 
     site.run(scenario, as_service=True)
+
+
+def test_retraction_resumes_a_delivery_that_has_stopped(site):
+    async def scenario():
+        await site.fail_correction()
+        await site.do("pause", paused=True)
+        await asyncio.sleep(MINUTE)
+        # An unexpected exception stops a delivery in this way.
+        await site.app.database.write(lambda tx: tx.execute("UPDATE delivery SET state = 'dead'").rowcount)
+        await site.do("pause", paused=False)
+        await report(site)
+        await site.recover(lambda: not site.shows("норма"))
+
+    site.run(scenario, as_service=True)

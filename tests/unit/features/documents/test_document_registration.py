@@ -515,6 +515,13 @@ async def test_server_fault_that_never_ends_fails_the_delivery(tmp_path: Path, i
         remd._soap._transport = register
         (failed,) = await env.database.read(deliveries.list_failed)
         assert failed.state == ("waiting" if is_correction else "dead")  # a correction is still retried
+        if is_correction:
+            for _ in range(2):
+                clock.at += 450
+                await deliver(env)
+            await register.work()
+            assert (await env.states("result"), len(register.received)) == ({"level": 1}, 2)
+            assert not await env.database.read(deliveries.list_failed)
 
 
 async def test_correction_that_is_registered_despite_a_fault_is_not_sent_again(tmp_path: Path) -> None:

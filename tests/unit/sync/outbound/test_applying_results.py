@@ -1089,3 +1089,41 @@ def test_self_referencing_organization_does_not_wait(bench: Bench, monkeypatch: 
     bench.receive(Observation(side=Side.GOSUSLUGI, kind="organization", ref="1", version=1, doc=doc))
     assert bench.row.pair.gosuslugi.presence == Presence.HERE
     assert parent_of(bench, bench.row.pair.id) is None
+
+
+def correct_phone(bench: Bench, ref: str, phone: str) -> None:
+    bench.edit(Side.GOSUSLUGI, ref, "phone", phone)
+    bench.poll_policies()
+
+
+@pytest.mark.parametrize(
+    ("code", "state"), [("MM-SYS-DOWN", DeliveryState.DUE), ("MM-SYS-LIMIT", DeliveryState.WAITING)]
+)
+def test_newer_correction_ends_a_backoff_but_not_a_requested_wait(
+    bench: Bench, code: str, state: DeliveryState
+) -> None:
+    ref, _ = bench.synced_policy()
+    correct_phone(bench, ref, "+7 (910) 000-00-01")
+    request = claimed(bench)
+    set_attempts(bench, 30, WaitReason.UNANSWERED)
+    apply_result(bench, request, SendResult.WAIT, error=Transient(code, "", ""))
+    correct_phone(bench, ref, "+7 (910) 000-00-02")
+    assert waiting(bench) == (state, code)
+
+
+def test_failed_update_keeps_its_age_if_its_write_is_no_longer_recorded(bench: Bench) -> None:
+    ref, _ = bench.synced_policy()
+    correct_phone(bench, ref, "+7 (910) 000-00-01")
+    request = claimed(bench)
+
+    def discard_write(tx: Transaction) -> None:
+        work = UnitOfWork(tx, bench.context, "test")
+        work.load([request.pair])
+        work.rows[request.pair].pair.emias.sent = None
+        work.dirty.add(request.pair)
+        work.save()
+
+    bench.database.write_sync(discard_write)
+    bench.clock.at += 5
+    apply_result(bench, request, SendResult.WAIT, error=Transient("MM-SYS-DOWN", "", ""))
+    assert claimed(bench).first_at == request.first_at

@@ -12,6 +12,8 @@ import math
 from collections import deque
 from collections.abc import Awaitable, Callable, Iterator
 from contextlib import contextmanager
+from dataclasses import dataclass
+from statistics import fmean
 from typing import Final, TypeVar
 
 from medmost.systems.soap.envelope import IncomingCall
@@ -19,20 +21,64 @@ from medmost.systems.soap.envelope import IncomingCall
 T = TypeVar("T")
 SLOW_TIME_FRACTION: Final = 1 / 5
 """A request is slow if it has waited for the database for this fraction of its response time."""
+STALL_SECONDS: Final = 0.75
+"""A connection that finishes no request for this long has stalled. One stall is no overload."""
 MIN_SLOW_REQUESTS: Final = 5
-"""Fewer slow requests are no overload, so a quiet service rejects nothing while its database stalls."""
+"""Fewer slow requests are no overload, so a quiet service rejects nothing while its database is slow."""
 MAX_RUNNING_QUERIES: Final = 3
 """The queries that may queue for the read connection. A booking's own reads then wait for only these."""
 MAX_STARTING_CALLS: Final = 8
 """The calls that may queue for the write connection. The outcome of a call then waits for only these."""
 MIN_SAMPLES: Final = 8
 MAX_SAMPLES: Final = 100
+RECOVERY_SECONDS: Final = 30.0
+"""The time after an overload in which the admitted citizens have yet to bring the load back."""
+RECENT_REQUESTS: Final = 20
+MAX_CONTENTION: Final = 2.0
+"""A request is assumed to take at most this many times as long in a full queue as the recent ones took."""
 ADMITTED_SHARE: Final = 0.85
 """The share of the measured capacity that is admitted right after an overload."""
 SHARE_GROWTH_PER_SECOND: Final = 0.002
 BURST_SECONDS: Final = 2.0
 COUNT_DECAY_SECONDS: Final = 300.0
 """The period over which the requests of a session are averaged. Many sessions book nothing."""
+
+
+@dataclass(eq=False)
+class _Wait:
+    since: float
+    slow_after: float
+    longest_stall: float = 0.0
+
+
+class _Waits:
+    """The requests that are waiting for one database connection."""
+
+    def __init__(self) -> None:
+        self._waits: set[_Wait] = set()
+        self._finished_at = -math.inf
+
+    @contextmanager
+    def of(self, call: IncomingCall) -> Iterator[None]:
+        """Count a request as waiting. A slow EMIAS is no overload, so the block must not include it."""
+        self._waits.add(own := _Wait(_now(), SLOW_TIME_FRACTION * (call.until - call.since)))
+        try:
+            yield
+        finally:
+            self._waits.remove(own)
+            now = _now()
+            for wait in self._waits:
+                wait.longest_stall = self._longest_stall(wait, now)
+            self._finished_at = now
+
+    def count_slow(self, now: float) -> int:
+        return sum(
+            now - wait.since - self._longest_stall(wait, now) >= wait.slow_after for wait in self._waits
+        )
+
+    def _longest_stall(self, wait: _Wait, now: float) -> float:
+        seconds = now - max(wait.since, self._finished_at)
+        return max(wait.longest_stall, seconds if seconds >= STALL_SECONDS else 0.0)
 
 
 class _Queue:
@@ -42,6 +88,8 @@ class _Queue:
         self._slots = slots
         self._turns = asyncio.Semaphore(slots)
         self._samples: deque[tuple[float, bool]] = deque(maxlen=MAX_SAMPLES)  # seconds, and whether served
+        self._recent: deque[float] = deque(maxlen=RECENT_REQUESTS)  # seconds, without the time in the queue
+        self._finished_at = -math.inf
         self.arrivals = 0.0
 
     async def run(self, work: Callable[[], Awaitable[T]], is_served: Callable[[T], bool]) -> T:
@@ -50,16 +98,27 @@ class _Queue:
         async with self._turns:
             started_at = _now()
             result = await work()
+        now = _now()
         if is_full:
-            self._samples.append((_now() - started_at, is_served(result)))
+            self._samples.append((now - started_at, is_served(result)))
+        if is_served(result):
+            self._recent.append(now - max(started_at, self._finished_at))
+            self._finished_at = now
         return result
 
-    def seconds_for_arrivals(self) -> float:
-        """Return the time that all counted arrivals take by Little's law, or 0 if it is unknown."""
+    def seconds_for_arrivals(self, may_have_recovered: bool) -> float:
+        """Return the time that all counted arrivals take by Little's law, or 0 if it is unknown.
+
+        A queue that is no longer full takes no samples, so the recent requests limit the result. Otherwise,
+        the capacity of a database that was slow for a while would stay in force after it has recovered.
+        """
         served = sum(is_served for _, is_served in self._samples)
         if served < MIN_SAMPLES:
             return 0.0
-        return self.arrivals * sum(seconds for seconds, _ in self._samples) / served / self._slots
+        each = sum(seconds for seconds, _ in self._samples) / served / self._slots
+        if may_have_recovered:
+            each = min(each, MAX_CONTENTION * fmean(self._recent))
+        return self.arrivals * each
 
 
 class Admission:
@@ -68,7 +127,8 @@ class Admission:
     def __init__(self) -> None:
         self._queries = _Queue(MAX_RUNNING_QUERIES)
         self._calls = _Queue(MAX_STARTING_CALLS)
-        self._slow_at: dict[object, float] = {}  # when each waiting request becomes slow
+        self.reads = _Waits()
+        self.writes = _Waits()
         self._overloaded_at: float | None = None
         self._updated_at = -math.inf
         self._tokens = 0.0
@@ -83,7 +143,7 @@ class Admission:
         self._sessions *= decay
         self._queries.arrivals *= decay
         self._calls.arrivals *= decay
-        if sum(at <= now for at in self._slow_at.values()) >= MIN_SLOW_REQUESTS:
+        if self.reads.count_slow(now) + self.writes.count_slow(now) >= MIN_SLOW_REQUESTS:
             self._overloaded_at = now
             return False
         if (rate := self._sessions_per_second(now)) is not None:
@@ -94,34 +154,26 @@ class Admission:
         self._sessions += 1
         return True
 
-    @contextmanager
-    def waiting(self, call: IncomingCall) -> Iterator[None]:
-        """Count a request as waiting for the database. A slow EMIAS is no overload."""
-        key = object()
-        self._slow_at[key] = _now() + SLOW_TIME_FRACTION * (call.until - call.since)
-        try:
-            yield
-        finally:
-            del self._slow_at[key]
-
     async def query(self, call: IncomingCall, read: Callable[[], Awaitable[T]]) -> T:
         """Run a read in its turn."""
-        with self.waiting(call):
+        with self.reads.of(call):
             return await self._queries.run(read, lambda _: True)
 
     async def start_call(
         self, call: IncomingCall, start: Callable[[], Awaitable[T]], is_served: Callable[[T], bool]
     ) -> T:
         """Start a booking or cancellation in its turn. One that came too late is not served."""
-        with self.waiting(call):
+        with self.writes.of(call):
             return await self._calls.run(start, is_served)
 
     def _sessions_per_second(self, now: float) -> float | None:
         """Return the limit for new sessions, or None if no overload has shown what the process can serve."""
         if self._overloaded_at is None:
             return None
-        seconds = max(self._queries.seconds_for_arrivals(), self._calls.seconds_for_arrivals())
-        share = ADMITTED_SHARE + SHARE_GROWTH_PER_SECOND * (now - self._overloaded_at)
+        elapsed = now - self._overloaded_at
+        queues = self._queries, self._calls
+        seconds = max(queue.seconds_for_arrivals(elapsed > RECOVERY_SECONDS) for queue in queues)
+        share = ADMITTED_SHARE + SHARE_GROWTH_PER_SECOND * elapsed
         return share * max(1.0, self._sessions) / seconds if seconds else None
 
 

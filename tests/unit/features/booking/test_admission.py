@@ -24,6 +24,7 @@ class Rush:
 
     def __init__(self, pause, booking=1.0):
         self.pause, self.booking = pause, booking
+        self.slowdown = 1
         self.rng = random.Random(1)
         self.loop = SimLoop(self.rng, shuffles=False)
         self.admission = Admission()
@@ -31,7 +32,7 @@ class Rush:
 
     async def compute(self, seconds):
         async with self.cpu:
-            await asyncio.sleep(seconds)
+            await asyncio.sleep(seconds * self.slowdown)
 
     async def read(self):
         async with self.reader:
@@ -50,7 +51,8 @@ class Rush:
     async def session(self):
         if not self.admission.admit():
             return "rejected"
-        await self.write(1)
+        with self.admission.writes.of(self.request()):
+            await self.write(1)
         for _ in range(QUERIES):
             await self.admission.query(call := self.request(), self.read)
             if self.loop.now > call.until:
@@ -111,3 +113,29 @@ def test_stalled_database_rejects_nobody_in_a_quiet_service(rush):
 def test_stalled_database_rejects_nobody_afterward_in_a_busy_service(rush):
     city = rush(5)
     assert city.run(0.5 * CAPACITY, 40, skip=10, stall=4).keys() == {"confirmed"}
+
+
+def test_one_slow_statement_rejects_nobody_in_a_busy_service(rush):
+    assert "rejected" not in rush(5).run(0.6 * CAPACITY, 20, stall=7)
+
+
+def test_limit_ends_soon_after_a_slow_database_has_recovered(rush):
+    city = rush(5)
+    city.slowdown = 6
+    assert city.run(0.5 * CAPACITY, 40)["rejected"]
+    city.slowdown = 1
+    assert city.run(0.5 * CAPACITY, 70, skip=40).keys() == {"confirmed"}
+
+
+def test_only_the_wait_after_a_stall_counts(rush):
+    city = rush(0)
+
+    async def finish_after(seconds):
+        with city.admission.writes.of(city.request()):
+            await asyncio.sleep(seconds)
+        return city.admission.admit()
+
+    async def drain():
+        return await asyncio.gather(*(finish_after(4 + 0.4 * position) for position in range(10)))
+
+    assert city.loop.run_until_complete(drain())[:5] == [True, True, True, True, False]

@@ -21,7 +21,7 @@ def overloaded(hub):
     overdue = IncomingCall({}, b"", "", asyncio.Event(), 0.0, 0.0)
     with ExitStack() as stack:
         for _ in range(admission.MIN_SLOW_REQUESTS):
-            stack.enter_context(hub.bookings.admission.waiting(overdue))
+            stack.enter_context(hub.bookings.admission.writes.of(overdue))
         yield
 
 

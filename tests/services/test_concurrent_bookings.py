@@ -10,6 +10,9 @@ from types import SimpleNamespace
 import psycopg
 import pytest
 
+from medmost.domain.record import Side
+from medmost.features.booking.citizen_visits import CitizenVisits
+from medmost.features.booking.directory import moscow_time, parse_slot_id
 from medmost.store import erasure
 from medmost.store.backends.postgresql import WRITE_LOCK, PostgresqlDatabase
 from medmost.store.channels import bookings
@@ -27,6 +30,7 @@ from support.fakes.fer_hub import (
     record,
     visits,
 )
+from support.memory.app import mappings
 
 pytestmark = pytest.mark.slow
 SECONDS = 60.0
@@ -223,3 +227,59 @@ async def test_policy_that_is_renumbered_during_a_booking_keeps_one_visit(site):
     assert statuses(site) == ["BOOKED"]
     assert (await site.second.cancel(booked.booking)).code == "SUCCESS"
     assert statuses(site) == ["CANCELLED"]
+
+
+async def test_withdrawal_during_a_booking_waits_for_it_and_keeps_the_visit(site):
+    await site.env.link(ANNA)
+    (link,) = await site.env.database.read(lambda tx: tx.execute("SELECT id FROM link").fetchone())
+    emias = hold_writes(site)
+    async with uncommitted(site.first.book(site.slots[0])) as request:
+        withdrawn = asyncio.create_task(site.other.database.write(lambda tx: links.revoke(tx, link, 1.0)))
+        await until(site, BLOCKED)
+    assert await withdrawn
+    emias.set()
+    response = await request
+    await site.env.synchronize()
+    assert (response.code, statuses(site)) == ("SUCCESS", ["BOOKED"])
+
+
+async def test_visit_that_is_polled_during_its_booking_is_stored_once(site):
+    """The clinic has entered the same visit, and the other worker reads it before the call commits."""
+    env, slot = site.env, site.slots[0]
+    _, at = parse_slot_id(slot)
+    visit = record("visit", policy_number=ANNA, starts_at=moscow_time(at), ends_at=moscow_time(at + 3600))
+    env.emias.reject_writes("visit", "SIM_SLOT_TAKEN", "Это время уже занято", lambda _: bool(visits(env)))
+    emias = hold_writes(site)
+    async with uncommitted(site.first.book(slot)) as request:
+        env.emias.put("visit", visit)
+        poll = asyncio.create_task(site.other.engine.poll_once())
+        await until(site, BLOCKED)
+    await poll
+    emias.set()
+    response = await request
+    env.emias.accept_all_writes()
+    await env.synchronize()
+    assert (response.code, statuses(site), await env.states("visit")) == ("SUCCESS", ["BOOKED"], {"level": 1})
+
+
+async def test_booking_waits_for_the_same_visit_from_the_existing_service(site):
+    """The other worker stores a forwarded booking, which locks no policy."""
+    _, at = parse_slot_id(site.slots[0])
+    visit = record("visit", policy_number=ANNA, starts_at=moscow_time(at), ends_at=moscow_time(at + 3600))
+    fields = mappings()["visit"].read(Side.EMIAS, visit).fields
+    has_stored, may_commit = threading.Event(), threading.Event()
+
+    def store(tx):
+        CitizenVisits(site.other.context).show(tx, "77-1", fields)
+        has_stored.set()
+        may_commit.wait(SECONDS)
+
+    stored = asyncio.create_task(site.other.database.write(store))
+    try:
+        assert await asyncio.to_thread(has_stored.wait, SECONDS)
+        request = asyncio.create_task(site.first.book(site.slots[0]))
+        await until(site, BLOCKED)
+    finally:
+        may_commit.set()
+    await asyncio.gather(stored, request)
+    assert (await calls(site), sum((await site.env.states("visit")).values())) == ([], 1)

@@ -112,3 +112,14 @@ async def test_patient_may_book_elsewhere_as_soon_as_their_clinic_has_no_schedul
     env.emias.remove("schedule", schedule)
     await env.synchronize()
     assert (await hub.book(slot)).code == "SUCCESS"
+
+
+async def test_booking_uses_the_current_fields_of_a_cached_schedule(city):
+    env, hub = city
+    await hub.identify(ANNA)
+    slot = (await hub.free_times())[0]
+    (ref,) = env.emias.refs("schedule")
+    changed = record("schedule", organization_oid=CLINIC, from_date=None, to_date=None, room="999")
+    env.emias.edit("schedule", ref, **changed)
+    await env.synchronize()
+    assert (await hub.book(slot)).first("Room") == "999"

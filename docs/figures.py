@@ -77,11 +77,12 @@ RATE_LIMIT_ROWS = {
 }
 BOOKING_RATE = (
     (
-        "Moscow needs about 17 bookings a second. Two workers, which share {cores} cores with PostgreSQL, "
-        "confirm {per_second} a second, with {requests} requests per booking and {schedules} schedules."
+        "Moscow's estimated peak is 17 bookings a second. Two workers, which share {cores} cores with "
+        "PostgreSQL, confirm {per_second} a second, with {requests} requests per booking and {schedules} "
+        "schedules."
     ),
     (
-        "Москве нужно около 17 записей к врачу в секунду. Два процесса на одной машине с PostgreSQL "
+        "Оценка пика для Москвы — 17 записей к врачу в секунду. Два процесса на одной машине с PostgreSQL "
         "(ядер: {cores}) подтверждают {per_second} в секунду (запросов на запись: {requests}, "
         "расписаний: {schedules})."
     ),

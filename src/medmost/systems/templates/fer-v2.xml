@@ -20,8 +20,9 @@
 <Patient_Id>{{ patient }}</Patient_Id>
 {% elif organizations is defined %}
 <MO_List>
+{# A city has a thousand clinics, and calling a macro for each would double the time of the response. #}
 {% for one in organizations %}
-{{ clinic(one) }}
+<MO><MO_Id>{{ one.oid }}</MO_Id><MO_OID>{{ one.oid }}</MO_OID><MO_Name>{{ one.name }}</MO_Name><MO_Address>{{ one.address or "Адрес не указан" }}</MO_Address>{% if one.phone %}<MO_Phone>{{ one.phone }}</MO_Phone>{% endif %}</MO>
 {% endfor %}
 </MO_List>
 {% elif posts is defined %}

@@ -64,3 +64,9 @@ def test_time_on_hold_does_not_count():
     assert not streak.has_lasted(5000, 900)
     resumed = streak.held(5000, is_held=False)
     assert [resumed.has_lasted(now, 900) for now in (5799, 5800)] == [False, True]
+
+
+def test_rejections_count_once_for_each_patient():
+    streak = VISITS.rejected(1.0, "RULE", 7)
+    assert streak.rejected(2.0, "RULE", 7) == streak
+    assert (streak.failures, streak.rejected(2.0, "RULE", 8).failures) == (1, 2)

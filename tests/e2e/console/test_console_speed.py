@@ -160,6 +160,8 @@ async def test_overview_does_not_scan_large_tables(env: ConsoleEnv, tmp_path: Pa
         for query in selects:
             plan = [row[3] for row in connection.execute(f"EXPLAIN QUERY PLAN {query}")]
             scans = [step for step in plan if step.startswith("SCAN") and step.split()[1] not in SMALL_TABLES]
+            if "CO-ROUTINE part" in plan:  # this is the result of a subquery, whose own steps are checked
+                scans = [step for step in scans if step != "SCAN part"]
             assert scans in ([], TASK_GROUPING), query
 
 

@@ -10,10 +10,10 @@ import pytest
 from simulation.faults import FAILING_WRITES
 from simulation.runner import random_plan, run_plan
 
-WITHOUT_THE_FAULT = (22, 38)  # these runs write so little to the portal that no record is picked
+WITHOUT_THE_FAULT = (22, 38, 42)  # these runs write so little to the portal that no record is picked
 SEEDS = [
     pytest.param(seed, marks=[] if seed == 4 else [pytest.mark.release])
-    for seed in range(1, 43)
+    for seed in range(1, 44)
     if seed not in WITHOUT_THE_FAULT
 ]
 

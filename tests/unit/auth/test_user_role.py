@@ -1,4 +1,4 @@
-"""Tests that a user who is added without a role gets the least privileged one."""
+"""Tests for the prompts of `user add`, and its default role, which is the least privileged one."""
 
 from __future__ import annotations
 
@@ -11,6 +11,11 @@ from typer.testing import CliRunner
 
 from medmost.features.users import cli as users
 from medmost.features.users.schemas import AddUser
+
+
+class Terminal(io.StringIO):
+    def isatty(self) -> bool:
+        return True
 
 
 @pytest.fixture
@@ -44,13 +49,24 @@ def test_explicit_role_is_used(captured_request: dict[str, Any]) -> None:
 def test_role_is_prompted_for_in_a_terminal(
     captured_request: dict[str, Any], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    class Terminal(io.StringIO):
-        def isatty(self) -> bool:
-            return True
-
     monkeypatch.setattr("sys.stdin", Terminal())
-    inputs = iter(["clerk", "a long password"])
+    inputs = iter(["clerk", "a long password", "a long password"])
     monkeypatch.setattr(users.typer, "prompt", lambda *_, **__: next(inputs))
     with pytest.raises(users.typer.Exit):
         users.add(name="anna")
     assert (captured_request["role"], captured_request["password"]) == ("clerk", "a long password")
+
+
+def test_password_is_confirmed_in_russian(
+    captured_request: dict[str, Any], monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    monkeypatch.setenv("MEDMOST_LANG", "ru")
+    monkeypatch.setattr("sys.stdin", Terminal())
+    inputs = iter(["a mistyped password", "a long password", "a long password", "a long password"])
+    monkeypatch.setattr("getpass.getpass", lambda _prompt: next(inputs))
+    with pytest.raises(users.typer.Exit):
+        users.add(name="anna", role="clerk")
+    output = capsys.readouterr()
+    assert output.out.startswith("Пароль:Повторите пароль:" * 2)
+    assert output.err == "Пароли не совпадают. Попробуйте ещё раз.\n"
+    assert captured_request["password"] == "a long password"

@@ -3,7 +3,13 @@
 from __future__ import annotations
 
 from medmost.features.registration.config_editor import ACCESS_FILE, Installation
-from medmost.features.registration.steps import calls_esia, console_url, gateway_issuer, gateway_scopes
+from medmost.features.registration.steps import (
+    calls_esia,
+    console_url,
+    gateway_issuer,
+    gateway_scopes,
+    has_external_signer,
+)
 from medmost.systems.settings import ESIA_SCOPES
 
 SCOPES = tuple(ESIA_SCOPES.split())
@@ -30,6 +36,9 @@ def write_information_sheets(installation: Installation) -> None:
     client = installation.value("systems.toml", "emias", "client_id") or "—"
     redirects = f"Адреса возврата / Redirect addresses: {' '.join(redirect_addresses(installation))}\n"
     sign_in = f"{redirects}Области доступа / Scopes: {' '.join(SCOPES)}\n"
+    request = "Запрос на сертификат / Certificate request: gosuslugi.request.pem\n"
+    if has_external_signer(installation):
+        request = ""
     if gateway_issuer(installation):
         sign_in = ""
         installation.write_document(
@@ -44,8 +53,7 @@ def write_information_sheets(installation: Installation) -> None:
         "gosuslugi.txt",
         f"Регистрация информационной системы на Госуслугах / Registration at Gosuslugi\n\n{organization}"
         f"Мнемоника / Mnemonic: {mnemonic}\n{sign_in}"
-        f"Вебхуки / Webhooks: {webhook_url(installation, 'gosuslugi')}\n"
-        "Запрос на сертификат / Certificate request: gosuslugi.request.pem\n"
+        f"Вебхуки / Webhooks: {webhook_url(installation, 'gosuslugi')}\n{request}"
         "Нужны в ответ / Needed in return: сертификат (certificate), ключ API (API key)\n"
         if calls_esia(installation)
         else "Регистрация на Госуслугах не нужна / No registration at Gosuslugi is needed\n",

@@ -69,13 +69,32 @@ def steps(installation: Installation) -> list[AccessStep]:
     ]
 
 
+def has_external_signer(installation: Installation) -> bool:
+    """Return whether the organization's own software, not medmost, creates the key and the request."""
+    return installation.value("systems.toml", "gosuslugi", "signer") == "command"
+
+
 def _signature_steps(installation: Installation) -> list[AccessStep]:
     organization = [
         installation.value(ACCESS_FILE, "organization", field) for field in ("name", "ogrn", "inn")
     ]
-    external_signer = installation.value("systems.toml", "gosuslugi", "signer") == "command"
+    external_signer = has_external_signer(installation)
     has_key = external_signer or bool(installation.secret("gosuslugi.key.pem"))
     has_request = external_signer or bool(installation.read_document("gosuslugi.request.pem"))
+    if external_signer:
+        key_title = _("No signing key is needed in medmost: your signing software holds it")
+        request_title = _("No certificate request is needed from medmost")
+        certificate_todo = _(
+            "create a certificate request with your signing software and send it to a certificate "
+            "authority; then: medmost access --set gosuslugi.certificate=file:PATH"
+        )
+    else:
+        key_title = _("The signing key")
+        request_title = _("The certificate request: access/gosuslugi.request.pem")
+        certificate_todo = _(
+            "send access/gosuslugi.request.pem to a certificate authority (for the simulator, to the "
+            "developer portal); then: medmost access --set gosuslugi.certificate=file:PATH"
+        )
     return [
         _step(
             "ORGANIZATION",
@@ -89,23 +108,15 @@ def _signature_steps(installation: Installation) -> list[AccessStep]:
         _step(
             "KEY",
             has_key,
-            _("The signing key"),
+            key_title,
             _("the key is created automatically after you enter the organization's details"),
         ),
-        _step(
-            "REQUEST",
-            has_request,
-            _("The certificate request: access/gosuslugi.request.pem"),
-            _("the request is created together with the key"),
-        ),
+        _step("REQUEST", has_request, request_title, _("the request is created together with the key")),
         _step(
             "CERTIFICATE",
             bool(installation.secret("gosuslugi.cert.pem")),
             _("The organization's signing certificate"),
-            _(
-                "send access/gosuslugi.request.pem to a certificate authority (for the simulator, to the "
-                "developer portal); then: medmost access --set gosuslugi.certificate=file:PATH"
-            ),
+            certificate_todo,
             "gosuslugi.certificate",
         ),
     ]

@@ -142,9 +142,13 @@ def _prompt_role(name: str) -> str:
 
 
 def _read_password() -> str:
-    if sys.stdin.isatty():
-        return str(typer.prompt(localized(_("Password")), hide_input=True, confirmation_prompt=True))
-    return sys.stdin.readline().removeprefix("\ufeff").rstrip("\r\n")
+    if not sys.stdin.isatty():
+        return sys.stdin.readline().removeprefix("\ufeff").rstrip("\r\n")
+    while True:  # Typer's `confirmation_prompt` reports a mismatch only in English
+        password = str(typer.prompt(localized(_("Password")), hide_input=True))
+        if password == typer.prompt(localized(_("Repeat the password")), hide_input=True):
+            return password
+        err.print(localized(_("The passwords do not match. Try again.")))
 
 
 def print_users(rows: list[Account]) -> None:

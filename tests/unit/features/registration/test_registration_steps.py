@@ -227,6 +227,18 @@ def test_certificate_for_another_key_is_rejected(new_installation: Installation)
     assert new_installation.secret("gosuslugi.cert.pem") == ""
 
 
+@pytest.mark.parametrize(("signer", "is_created"), [("ecdsa", True), ("command", False)])
+def test_request_file_is_named_only_if_it_is_created(
+    new_installation: Installation, signer: str, is_created: bool
+) -> None:
+    name = "gosuslugi.request.pem"
+    steps = apply_answers(new_installation, ORGANIZATION | {"gosuslugi.signer": signer}).steps
+    assert bool(new_installation.read_document(name)) is is_created
+    assert any(name in step.en + step.todo_en for step in steps) is is_created
+    assert any(name in step.ru + step.todo_ru for step in steps) is is_created
+    assert (name in new_installation.read_document("gosuslugi.txt")) is is_created
+
+
 def test_external_signer_needs_no_local_key(new_installation: Installation) -> None:
     progress = apply_answers(new_installation, ORGANIZATION | {"gosuslugi.signer": "command"})
     done = {step.code for step in progress.steps if step.done}

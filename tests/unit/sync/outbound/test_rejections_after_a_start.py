@@ -7,7 +7,7 @@ from medmost.domain.record import Side
 from medmost.sync.outbound.first_polls import CATCH_UP_SECONDS
 from support.memory.app import ManualClock, memory_env
 from support.memory.clinic import FIRST
-from support.memory.patients import visit, visits
+from support.memory.patients import ANNA, register_patients, visit, visits
 
 
 @pytest.mark.parametrize(
@@ -33,3 +33,36 @@ async def test_booking_made_during_a_shutdown_waits_for_the_clinics_list(tmp_pat
         clock.at += CATCH_UP_SECONDS / (1 if clinic == "down" else 2)
         await deliverer.run_until_idle(0.0)
         assert visits(restarted, Side.GOSUSLUGI) == [(FIRST, 9, status)]
+
+
+@pytest.mark.parametrize("event", ["restart", "clock set back"])
+async def test_wait_is_not_prolonged(tmp_path, event):
+    """Short runs of `medmost sync` would otherwise never answer a booking while the clinic is down."""
+    clock = ManualClock()
+    async with memory_env(tmp_path, clock=clock) as env:
+        await env.synchronize()
+    env.gosuslugi.put("visit", visit(Side.GOSUSLUGI, FIRST, 9))
+    clock.at += 600
+    options = {"clock": clock, "systems": env.systems, "unlinked_bookings": UnlinkedBookings.DECLINE}
+    async with memory_env(tmp_path, **options) as restarted:
+        await restarted.engine.pollers[Side.GOSUSLUGI].poll_once("visit")
+        if event == "clock set back":
+            clock.at -= 300
+            await restarted.engine.deliverers[Side.GOSUSLUGI].run_until_idle(0.0)
+    if event == "restart":
+        clock.at += 1
+        async with memory_env(tmp_path, **options) as restarted:
+            await restarted.engine.deliverers[Side.GOSUSLUGI].run_until_idle(0.0)
+    assert visits(env, Side.GOSUSLUGI) == [(FIRST, 9, "rejected")]
+
+
+async def test_linked_citizens_booking_does_not_wait(tmp_path):
+    clock = ManualClock()
+    async with memory_env(tmp_path, clock=clock) as env:
+        await register_patients(env)
+    env.gosuslugi.put("visit", visit(Side.GOSUSLUGI, ANNA, 9))
+    clock.at += 600
+    async with memory_env(tmp_path, clock=clock, systems=env.systems) as restarted:
+        await restarted.engine.pollers[Side.GOSUSLUGI].poll_once("visit")
+        await restarted.engine.deliverers[Side.EMIAS].run_until_idle(0.0)
+    assert visits(env, Side.EMIAS) == [(ANNA, 9, "booked")]

@@ -16,6 +16,7 @@ from medmost.domain.states import DeliveryState, Hold, PairState, Presence
 from medmost.domain.wait_reasons import WaitReason
 from medmost.store.records.pairs import PairRow
 from medmost.sync.matching.link_checks import report_death
+from medmost.sync.outbound.deferrals import Claim
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.replan import (
     _competing_pairs,
@@ -698,3 +699,43 @@ def test_correction_keeps_its_age_while_its_source_is_read_again(
         assert behind(work, row) == ([Side.GOSUSLUGI] if fields is corrected else [])
     assert work.delivery(row.pair.id, Side.GOSUSLUGI).first_at == (first_at or work.now)
     assert not row.pair.outdated_since
+
+
+def old_correction(work: UnitOfWork) -> PairRow:
+    row = synced_pair(work)
+    row.pair.emias.current = example("policy", phone="+79990000001")
+    replan(work, row)
+    work.delivery(row.pair.id, Side.GOSUSLUGI).first_at = 1.0
+    return row
+
+
+def test_correction_keeps_its_age_if_its_claim_requests_the_reread(work: UnitOfWork) -> None:
+    row = old_correction(work)
+    corrected = row.pair.emias.current
+    row.pair.emias.current = None
+    Claim(work, work.delivery(row.pair.id, Side.GOSUSLUGI)).finish()
+    row.pair.emias.current = corrected
+    replan(work, row)
+    assert work.delivery(row.pair.id, Side.GOSUSLUGI).first_at == 1.0
+
+
+def test_undone_correction_leaves_no_age_while_the_other_side_is_behind(work: UnitOfWork) -> None:
+    row = old_correction(work)
+    corrected = row.pair.emias.current
+    row.pair.emias.current = row.pair.gosuslugi.current
+    row.pair.gosuslugi.current = example("policy", email="new@example.ru")
+    replan(work, row)
+    assert behind(work, row) == [Side.EMIAS]
+    row.pair.emias.current = corrected
+    replan(work, row)
+    assert work.delivery(row.pair.id, Side.GOSUSLUGI).first_at == work.now
+
+
+def test_create_starts_a_new_age_after_a_reread(work: UnitOfWork) -> None:
+    row = old_correction(work)
+    corrected = row.pair.emias.current
+    row.pair.gosuslugi = SideState()
+    for fields in (None, corrected):
+        row.pair.emias.current = fields
+        replan(work, row)
+    assert work.delivery(row.pair.id, Side.GOSUSLUGI).first_at == work.now

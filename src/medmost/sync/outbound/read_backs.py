@@ -26,6 +26,7 @@ from medmost.sync.outbound.retraction_results import fail_retraction, store_noti
 from medmost.sync.outbound.write_errors import MAX_DUPLICATE_KEY_ATTEMPTS
 from medmost.sync.pairs.context import MappedObservation
 from medmost.sync.pairs.planning import plan_pair
+from medmost.sync.pairs.portal_bookings import is_other_visits_copy
 from medmost.sync.pairs.replan import replan
 from medmost.sync.waits import slot_waits
 from medmost.sync.waits.postpone import (
@@ -166,6 +167,12 @@ def handle_duplicate_key(attempt: Attempt) -> None:
             # Wait until the record is deleted from the wrong patient.
             attempt.retry_in(PARENT_RETRY_SECONDS, f"{PARENT_REASON_PREFIX}{other.pair.id}")
             return
+    if attempt.kind.is_appointment and row.key_index:
+        work.preload_keys(row.pair.kind, [row.key_index])
+        for other in work.with_key(row.pair.kind, row.key_index):
+            # A restore has brought back the booking of a visit that left this slot (rule: booking-is-true).
+            if is_other_visits_copy(other.pair, row.pair):
+                replan(work, other)
     if not attempt.back_off(WaitReason.DUPLICATE_KEY, MAX_DUPLICATE_KEY_ATTEMPTS):
         slot_waits.wait_for_slot(work, row, side)  # a visit resumes when the other one leaves its slot
         attempt.reject(DUPLICATE_KEY_CODE)

@@ -12,11 +12,11 @@ from medmost.domain.kinds import Kind
 from medmost.domain.reasons import BLOCKING, Reason
 from medmost.domain.record import Pair, Side
 from medmost.domain.retractions import was_synchronized
-from medmost.domain.states import Presence
+from medmost.domain.states import Hold, Presence
 from medmost.domain.visibility import Visibility
 from medmost.store.records import cursors, patients
 from medmost.store.records.pairs import PairRow
-from medmost.sync.pairs.authorization import Access, authorize
+from medmost.sync.pairs.authorization import Access, authorize, visibility_of
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.owners import is_owner_unclear
 from medmost.sync.pairs.working_set import WorkingSet
@@ -37,7 +37,7 @@ def may_answer(work: WorkingSet, row: PairRow, visible: Visibility) -> bool:
     rivals = [
         other.pair
         for other in work.with_key(pair.kind, row.key_index)
-        if other is not row and (other.key_live or other.pair.hold)
+        if other is not row and (other.key_live or other.pair.hold) and not _keeps_out(work, pair, other)
     ]
     # A held booking is not paired with the clinic's own record of the same appointment.
     visits = (value_of(kind, rival.emias) for rival in rivals)
@@ -51,6 +51,20 @@ def may_answer(work: WorkingSet, row: PairRow, visible: Visibility) -> bool:
         and rival.emias.presence == Presence.NEVER
         and value_of(kind, rival.gosuslugi) == booking
         for rival in rivals
+    )
+
+
+def is_other_visits_copy(orphan: Pair, visit: Pair) -> bool:
+    """Return whether a restore has brought back this booking, and it belonged to another visit."""
+    return Hold.ORPHANED in orphan.holds and orphan.former_copy_of not in (None, visit.id)
+
+
+def _keeps_out(work: WorkingSet, orphan: Pair, visit: PairRow) -> bool:
+    """Return whether another visit's former copy is all that prevents the create of this visit's copy."""
+    return (
+        is_other_visits_copy(orphan, visit.pair)
+        and visit.pair.gosuslugi.presence == Presence.NEVER
+        and visibility_of(work, visit).reasons & BLOCKING <= {Reason.REJECTED}
     )
 
 

@@ -51,8 +51,10 @@ class Rush:
     async def session(self):
         if not self.admission.admit():
             return "rejected"
-        with self.admission.writes.of(self.request()):
+        with self.admission.writes.of(call := self.request()):
             await self.write(1)
+        if self.loop.now > call.until:
+            return "failed"
         for _ in range(QUERIES):
             await self.admission.query(call := self.request(), self.read)
             if self.loop.now > call.until:
@@ -110,9 +112,10 @@ def test_stalled_database_rejects_nobody_in_a_quiet_service(rush):
     assert rush(5).run(0.5, 30, stall=3).keys() == {"confirmed"}
 
 
-def test_stalled_database_rejects_nobody_afterward_in_a_busy_service(rush):
+@pytest.mark.parametrize(("stall", "skip"), [(4, 10), (20, 20), (60, 60)])
+def test_stalled_database_rejects_nobody_afterward_in_a_busy_service(rush, stall, skip):
     city = rush(5)
-    assert city.run(0.5 * CAPACITY, 40, skip=10, stall=4).keys() == {"confirmed"}
+    assert city.run(0.5 * CAPACITY, skip + 30, skip=skip, stall=stall).keys() == {"confirmed"}
 
 
 def test_one_slow_statement_rejects_nobody_in_a_busy_service(rush):

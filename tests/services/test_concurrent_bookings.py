@@ -139,7 +139,9 @@ async def test_booking_and_cancellation_wait_for_no_other_writer(site):
 
 async def test_same_request_through_both_workers_makes_one_call(site):
     slot = site.slots[0]
-    first, second = await twice(site, site.first.book(slot), site.second.book(slot))
+    with psycopg.connect(site.url) as other:  # neither request may need the global lock
+        other.execute("SELECT pg_advisory_xact_lock_shared(%s)", (WRITE_LOCK,))
+        first, second = await twice(site, site.first.book(slot), site.second.book(slot))
     assert (first.code, second.code, second.booking) == ("SUCCESS", "SUCCESS", first.booking)
     assert statuses(site) == ["BOOKED"]
     responses = await twice(site, site.second.cancel(first.booking), site.first.cancel(first.booking))

@@ -18,9 +18,18 @@ from typing import Any
 from chaos.checker import run_checks
 from chaos.faults import FaultCounts, Workers, inject_fault
 from chaos.servers import Engines
-from support.e2e.every_fault import cancel_visits
+from support.e2e.every_fault import cancel_visits, operate_if_current
 from support.e2e.kills import TrackedChange, inject_faults, make_tracked_changes
-from support.e2e.processes import SYSTEMS, ProgressTimeout, Systems, command, link_all_citizens
+from support.e2e.processes import (
+    COLLECTIONS,
+    KINDS,
+    SYSTEMS,
+    ProgressTimeout,
+    Systems,
+    command,
+    link_all_citizens,
+    try_operation,
+)
 from support.leak_check import PersonalData, Stream
 
 SYNC_TIMEOUT_SECONDS = 60.0
@@ -140,6 +149,7 @@ async def _wait_until_in_sync(
             return
         if verdict.sync_seconds > REVIEW_AFTER_SECONDS:
             await _cancel_double_bookings(systems, verdict.faults)
+            await _release_stops_for_user_changes(systems, verdict.faults)
         await asyncio.sleep(1.0)
 
 
@@ -171,6 +181,26 @@ async def _cancel_double_bookings(systems: Systems, stats: FaultCounts) -> None:
     if duplicates:
         stats.others["visit booked twice and canceled"] += len(duplicates)
         await cancel_visits(systems, duplicates)
+
+
+async def _release_stops_for_user_changes(systems: Systems, stats: FaultCounts) -> None:
+    """Release a safety stop for mass changes if users have really changed as many records as it counted.
+
+    In a long run, the simulated users can change a third of a small city's records within five minutes.
+    """
+    _, stops = await try_operation(systems, "brakes.list")
+    for stop in stops:
+        if stop["code"] != "MM-BRAKE-CHANGES":
+            continue
+        counted = int(stop["why"].removeprefix("changes:").partition("/")[0])
+        collection = COLLECTIONS[KINDS.index(stop["kind"])]
+        writes = await systems.effects(stop["system"], client="person")
+        changed = {
+            write["id"] for write in writes if write["collection"] == collection and write["method"] != "POST"
+        }
+        if counted <= len(changed):
+            stats.others["safety stop for users' changes released"] += 1
+            await operate_if_current(systems, "brakes.release", ids=[stop["id"]])
 
 
 def _as_checker_edit(edit: TrackedChange) -> dict[str, Any]:

@@ -252,9 +252,9 @@ async def test_entries_before_trial_are_not_counted(tmp_path: Path) -> None:
         team.enter(Side.EMIAS, "policy", phone="+79990000000")
         team.enter(Side.GOSUSLUGI, "policy")
         await team.read()
+        team.enter(Side.EMIAS, "policy", policy_number="7756410834123467")  # first read during the trial
         team.env.context.clock.ahead += 10  # type: ignore[attr-defined]  # the test clock is adjustable
         await team.stage("policy", "double-entry")
-        team.enter(Side.EMIAS, "policy", policy_number="7756410834123467")  # timestamped before the trial
         await team.read()
         await team.expire_grace_period()
         assert await team.comparisons("waiting", "equal", "undecided") == []

@@ -13,7 +13,7 @@ from collections.abc import AsyncIterator, Mapping
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
 from datetime import UTC, date, datetime
-from functools import cache
+from functools import cache, partial
 from pathlib import Path
 from typing import Any
 
@@ -149,9 +149,14 @@ def _is_new_booking(doc: dict[str, Any]) -> bool:
     return doc.get("status") == "BOOKED" and "id" not in doc
 
 
-def _now() -> datetime:
-    """Return the real time, which medmost also uses, so that timestamps are consistent with its clock."""
-    return datetime.now(UTC)
+def _change_time(clock: StoreClock) -> datetime:
+    """Return the timestamp of a change in a system, by the engine's clock.
+
+    A change advances a `ManualClock`, so that it is later than everything that happened before it.
+    """
+    if isinstance(clock, ManualClock):
+        clock.at = round(clock.at + 0.001, 3)  # medmost compares whole milliseconds
+    return datetime.fromtimestamp(clock.now(), UTC)
 
 
 @cache
@@ -216,7 +221,7 @@ async def memory_env(
         await database.close()
         raise
     database.keys = key_ring.CipherKeys(context.cipher)
-    systems = systems or {side: MemorySystem(side, _now) for side in BOTH}
+    systems = systems or {side: MemorySystem(side, partial(_change_time, context.clock)) for side in BOTH}
     engine = Engine(
         context,
         database,

@@ -22,7 +22,7 @@ DEMO = GateSettings(profile="demo", people=1, patience=0)
 
 
 class OffsetClock(StoreClock):
-    """The real clock plus an adjustable offset. In-memory systems use real time for their timestamps."""
+    """The real clock plus an adjustable offset."""
 
     def __init__(self) -> None:
         self.ahead = 0.0

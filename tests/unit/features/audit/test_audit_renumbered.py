@@ -8,6 +8,7 @@ import pytest
 
 from medmost.domain.record import Side
 from medmost.features.audit import compare
+from medmost.features.audit.confirmation import RECENT_CHANGE_SECONDS
 from medmost.features.audit.known_state import under_previous_numbers
 from support.memory.app import ManualClock, memory_env
 from support.memory.clinic import ANNA, FIRST, SECOND, Clinic
@@ -29,6 +30,7 @@ async def test_previous_numbers_cost_no_requests(
         await clinic.sync()
         await clinic.edit(policy, policy_number=SECOND)
         env.emias.put("result", result(SECOND, "not delivered"))
+        clock.at += RECENT_CHANGE_SECONDS + 1  # a recent change is read in every round
         reads = env.emias.calls["read"]
         report = await compare.audit(
             env.context, env.database, env.systems, ["policy", "result"], lambda *_: None, pauses=(0, 0)

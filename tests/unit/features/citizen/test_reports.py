@@ -338,7 +338,7 @@ async def test_history_shows_the_time_sent_and_the_readable_fields(
     scenario: Scenario, clock: ManualClock
 ) -> None:
     env = scenario.env
-    sent_at = clock.at
+    sent_at = int(clock.at)
     await add_result(scenario)
     clock.at += 3600
     fields = {"policy_number": ANNA, "infection": "Корь", "date": "2020-02-03"}

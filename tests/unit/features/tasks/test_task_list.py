@@ -137,7 +137,8 @@ async def test_suspended_links_are_one_task_dated_by_the_suspension(clinic: Clin
     for ref in list(clinic.cards):
         await clinic.edit(ref, first_name="Евстигнея")
     (task,) = await run(clinic.app, ListTasks(cause="link"))
-    assert (task.count, task.citizens, task.since) == (2, 2, clinic.clock.at)
+    first_edit = clinic.env.emias.observation("policy", next(iter(clinic.cards)))
+    assert (task.count, task.citizens, task.since) == (2, 2, first_edit.stamp.timestamp())
 
 
 async def test_pairs_from_an_earlier_release_are_classified_without_losing_their_age(clinic: Clinic) -> None:

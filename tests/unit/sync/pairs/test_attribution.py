@@ -2,9 +2,6 @@
 
 from __future__ import annotations
 
-import time
-from datetime import UTC, datetime
-
 import pytest
 
 from medmost.domain.errors import Fatal
@@ -43,10 +40,9 @@ async def test_every_overwritten_period_is_remembered(clinic, card, stranger):
     entered = {}
     for turn in "12":
         await clinic.edit(card, **stranger)
-        entered[f"other {turn}"] = datetime.now(UTC)
+        entered[f"other {turn}"] = clinic.env.emias.now()
         await restore(clinic, card)
-        entered[f"own {turn}"] = datetime.now(UTC)
-        time.sleep(0.002)  # a record from the same millisecond as an edit may be either person's
+        entered[f"own {turn}"] = clinic.env.emias.now()
     for name, at in entered.items():
         clinic.env.emias.put("result", result(FIRST, name), at=at)
     await clinic.sync()
@@ -155,7 +151,6 @@ async def test_new_holder_without_a_snils_does_not_inherit_an_erased_patients_re
     await clinic.erase(FIRST)
     clinic.env.gosuslugi.remove("policy", *clinic.env.gosuslugi.refs("policy"))
     await clinic.edit(card, **zoya)
-    clinic.clock.at = time.time()
     await clinic.link(FIRST, "2", proven=True, holder=Person(policy_number=FIRST, **zoya))
     await clinic.release("policy", "ambiguous")
     assert await clinic.sends(FIRST, "Zoya's")
@@ -177,7 +172,7 @@ async def test_erased_person_leaves_only_a_period_on_another_patients_card(clini
 async def test_history_of_an_earlier_release_holds_late_records_and_leaves_the_others(clinic):
     env = clinic.env
     anna = await clinic.register(FIRST, ANNA)
-    entered = datetime.now(UTC)
+    entered = clinic.env.emias.now()
     await clinic.edit(anna, policy_number=SECOND)
     await clinic.register(FIRST, ZOYA)
     await clinic.link(FIRST, "2")

@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-from datetime import datetime, timedelta
+from datetime import timedelta
 from functools import partial
 
 import pytest
 
 from medmost.domain.read_purposes import REPAIR
 from medmost.domain.record import Side
-from medmost.domain.values.moscow_time import MOSCOW
 from medmost.sync.inbound.ingest import ingest_mapped
 from support.memory.clinic import ANNA, FIRST, SECOND, THIRD, VERA, ZOYA, Clinic
 from support.memory.patients import document, result, visit, visits
@@ -28,10 +27,10 @@ async def test_result_from_an_overwritten_card_is_not_sent_to_the_original_patie
 ) -> None:
     env = clinic.env
     env.emias.put(
-        "result", result(FIRST, "before", title="before"), at=datetime.now(MOSCOW) - timedelta(seconds=1)
+        "result", result(FIRST, "before", title="before"), at=clinic.env.emias.now() - timedelta(seconds=1)
     )
     env.emias.put("policy", document("policy", Side.EMIAS, policy_number=FIRST, **ZOYA), card)
-    entered = datetime.now(MOSCOW)
+    entered = clinic.env.emias.now()
     misfiled = result(FIRST, "Zoya's", title="Zoya's")
     if read != "after the release":
         env.emias.put("result", misfiled)
@@ -55,7 +54,7 @@ async def test_edited_result_is_held_unless_polling_shows_that_it_is_newer_than_
     await clinic.edit(card, **ANNA)
     await clinic.release("policy", "quarantined")
     doc = result(FIRST, "new")
-    edited = datetime.now(MOSCOW) + timedelta(minutes=edited_after_minutes)
+    edited = clinic.env.emias.now() + timedelta(minutes=edited_after_minutes)
     clinic.clock.at = edited.timestamp()
     await clinic.sync()
     clinic.env.emias.put("result", doc, clinic.env.emias.put("result", doc), at=edited)

@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-import time
-from datetime import datetime, timedelta
+from datetime import timedelta
 from functools import partial
 
 import pytest
@@ -14,7 +13,6 @@ from medmost.domain.errors import Fatal, Refused
 from medmost.domain.identity import Person
 from medmost.domain.read_purposes import WEBHOOK
 from medmost.domain.record import Side
-from medmost.domain.values.moscow_time import MOSCOW
 from medmost.sync.inbound.ingest import ingest_mapped
 from support.memory.clinic import ANNA, FIRST, SECOND, THIRD, VERA, ZOYA, Clinic
 from support.memory.conflicts import resolve_conflicts
@@ -46,7 +44,7 @@ async def test_a_link_follows_its_corrected_number_and_leaves_the_old_one(
 async def test_late_result_is_held_although_the_estimated_clock_skew_has_changed(clinic: Clinic) -> None:
     env = clinic.env
     ref = await clinic.register(FIRST, ANNA)
-    entered = datetime.now(MOSCOW)
+    entered = clinic.env.emias.now()
     env.emias.put("policy", document("policy", Side.EMIAS, policy_number=SECOND, **ANNA), ref)
     new_ref = env.emias.put("policy", document("policy", Side.EMIAS, policy_number=FIRST, **ZOYA))
     for observation in (env.emias.observation("policy", id_) for id_ in (ref, new_ref)):
@@ -64,9 +62,9 @@ async def test_the_previous_holders_result_is_held_even_if_it_is_read_late(
     clinic: Clinic, before_correction: bool
 ) -> None:
     ref = await clinic.register(FIRST, ANNA)
-    entered = datetime.now(MOSCOW)
+    entered = clinic.env.emias.now()
     await clinic.edit(ref, policy_number=SECOND)
-    entered = entered if before_correction else datetime.now(MOSCOW)
+    entered = entered if before_correction else clinic.env.emias.now()
     await clinic.register(FIRST, ZOYA)
     await clinic.link(FIRST, "2")
     clinic.env.emias.put("result", result(FIRST, "Anna's"), at=entered)
@@ -96,8 +94,7 @@ async def test_unread_record_of_unknown_age_is_held_until_polling_has_caught_up(
 
     assert not await arrives("either patient's")
     assert await clinic.sends(FIRST, "unedited")
-    clinic.clock.at = time.time() + 180  # beyond the polling overlap
-    env.emias.now = lambda: datetime.fromtimestamp(clinic.clock.at, MOSCOW)
+    clinic.clock.at += 180  # beyond the polling overlap
     assert not await arrives("first read after an outage")
     assert await arrives("later")
 
@@ -193,7 +190,7 @@ async def test_booking_under_the_previous_holders_outdated_policy_is_held(
     await clinic.edit(ref, policy_number=SECOND)
     await clinic.register(FIRST, ZOYA)
     await clinic.link(FIRST, "2")
-    booked = datetime.now(MOSCOW)
+    booked = clinic.env.emias.now()
     if read_late:
         await clinic.set_policy_stage("full")
         await clinic.wait_minutes(2)
@@ -352,7 +349,7 @@ async def test_result_entered_under_a_mistyped_number_stays_held_after_the_corre
     env = clinic.env
     await clinic.register(SECOND, ZOYA)
     clinic.renumber(Side.EMIAS, ZOYA, FIRST)
-    entered = datetime.now(MOSCOW)
+    entered = clinic.env.emias.now()
     misfiled = result(FIRST, "Zoya's", title="Zoya's")
     if read != "after the correction":
         env.emias.put("result", misfiled)
@@ -436,7 +433,6 @@ async def test_erased_patients_records_do_not_reach_the_next_holder_of_the_numbe
     for side in corrected:
         clinic.renumber(side, ANNA, SECOND)
     await clinic.register(FIRST, ZOYA)
-    clinic.clock.at = time.time()
     await clinic.link(FIRST, "2", proven=True, holder=Person(policy_number=FIRST, **ZOYA))
     assert ZOYA["last_name"] not in clinic.holders(Side.GOSUSLUGI)
     assert "MM-LINK-NUMBER-REUSED" in await clinic.events()
@@ -493,7 +489,7 @@ async def test_linked_patients_booking_under_a_reassigned_number_is_rejected(
     await clinic.set_policy_stage("observe")
     await clinic.edit(ref, policy_number=SECOND)
     await clinic.register(FIRST, ZOYA)
-    booked = datetime.now(MOSCOW)
+    booked = clinic.env.emias.now()
     if read_late:
         await clinic.set_policy_stage("full")
         await clinic.wait_minutes(2)

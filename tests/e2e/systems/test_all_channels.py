@@ -50,17 +50,26 @@ async def test_all_channels_survive_kills(tmp_path: Path) -> None:
                 completed = await complete_requests(emias, linked)
             await server.process.kill()
 
-        async def finished() -> bool:
-            sent = len(await received("smev3", "messages")) >= completed
-            checked = await received("ferzl", "asked")
-            return sent and bool(checked) and set(await documents()) == {"registered"}
+        async def statuses_are_sent() -> bool:
+            return len(await received("smev3", "messages")) >= completed
+
+        async def documents_are_registered() -> bool:
+            return set(await documents()) == {"registered"}
 
         async def audit_is_clean() -> bool:
             code, report = await try_operation(systems, "audit")
             return (code, report["findings"]) == (0, [])
 
-        async with medmost(systems, poll=(1, 1), **SETTINGS):
-            await until(finished, "every channel to finish", 180)
+        async with medmost(systems, poll=(1, 1), **SETTINGS) as server:
+            try:
+                await until(statuses_are_sent, "the statuses in СМЭВ 3", 180)
+                await until(lambda: received("ferzl", "asked"), "a query to ФЕРЗЛ", 180)
+                await until(documents_are_registered, "every document in РЭМД", 180)
+            except AssertionError as error:
+                for operation in ("brakes.list", "documents.list", "pairs.list"):
+                    error.add_note(f"{operation}: {(await try_operation(systems, operation))[1]}")
+                error.add_note(server.process.tail())
+                raise
             await until(audit_is_clean, "a clean audit", 90)
         assert completed > 0
         assert set(await received("ferzl", "asked")) <= linked

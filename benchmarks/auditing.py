@@ -22,10 +22,10 @@ import orjson
 from benchmarks.measure import Row, Size, Wanted
 from medmost.domain.kinds import Field, Kind
 from medmost.domain.record import Side
-from medmost.features.audit.digest import Digester
-from medmost.features.audit.known_state import KnownPair, refine_finding_type
-from medmost.features.audit.scratch_db import ScratchDb
-from medmost.features.audit.sql_compare import ComparedObject, SqlComparison
+from medmost.features.reconciliation.audit.digest import Digester
+from medmost.features.reconciliation.audit.known_state import KnownPair, refine_finding_type
+from medmost.features.reconciliation.audit.scratch_db import ScratchDb
+from medmost.features.reconciliation.audit.sql_compare import ComparedObject, SqlComparison
 
 FIELDS = 15
 CHUNK = 500_000

@@ -23,12 +23,12 @@ from medmost.config.system_files import with_channels
 from medmost.crypto.cipher import Cipher
 from medmost.domain.read_purposes import ReadPurpose
 from medmost.domain.record import Fields, Observation, Side
-from medmost.features.booking.book import BookingHandler
-from medmost.features.booking.codes import load_codes
-from medmost.features.booking.directory import Directory
-from medmost.features.booking.endpoint import FerEndpoint
-from medmost.features.booking.posts import load_posts
-from medmost.features.booking.protocol import ResponseRenderer
+from medmost.features.federal.booking.book import BookingHandler
+from medmost.features.federal.booking.codes import load_codes
+from medmost.features.federal.booking.directory import Directory
+from medmost.features.federal.booking.endpoint import FerEndpoint
+from medmost.features.federal.booking.posts import load_posts
+from medmost.features.federal.booking.protocol import ResponseRenderer
 from medmost.mapping import load_mappings
 from medmost.queue.embedded import Wakeup
 from medmost.store.backends.sqlite import SqliteDatabase

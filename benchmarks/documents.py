@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from random import Random
 
 from benchmarks.measure import Row, Size, Wanted
-from medmost.features.documents.imported import check_file
+from medmost.features.federal.documents.imported import check_file
 from medmost.systems.contract import SignedFile
 from medmost_stand.doctor import sign_gost
 

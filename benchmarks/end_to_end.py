@@ -21,7 +21,7 @@ from medmost.app import App
 from medmost.bootstrap import open_app
 from medmost.domain.read_purposes import ReadPurpose
 from medmost.domain.record import BOTH, Doc, Observation, Side
-from medmost.features.audit.compare import audit
+from medmost.features.reconciliation.audit.compare import audit
 from medmost.sync.inbound.ingest import ingest_mapped
 
 KIND = "policy"

@@ -12,8 +12,8 @@ from typing import NamedTuple
 from benchmarks.end_to_end import SyncedApp, changed, delivered, synced_app
 from benchmarks.measure import Row, Size, Wanted, rates
 from medmost.domain.record import Doc, Side
-from medmost.features.keys.schemas import RotateKey
-from medmost.features.keys.service import rotate_key
+from medmost.features.administration.keys.schemas import RotateKey
+from medmost.features.administration.keys.service import rotate_key
 
 
 class Cost(NamedTuple):

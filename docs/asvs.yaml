@@ -74,18 +74,18 @@ V1.3.6 V13.2.4 V13.2.5:
     Only the configuration defines outbound connections. Notification URLs entered in the console are
     restricted to `notices.hosts`, and every connection is checked.
   tests:
-    - unit/features/notifications/test_destinations.py::test_host_allowlist_rejects_all_other_hosts
+    - unit/features/daily_work/notifications/test_destinations.py::test_host_allowlist_rejects_all_other_hosts
     - e2e/console/test_notices.py::test_production_warns_about_missing_host_allowlist
-    - unit/features/notifications/test_destinations.py::test_private_address_from_the_console_is_rejected
-    - unit/features/notifications/test_destinations.py::test_dns_rebinding_to_a_private_address_is_blocked
-    - unit/features/notifications/test_destinations.py::test_redirect_to_another_host_is_blocked
+    - unit/features/daily_work/notifications/test_destinations.py::test_private_address_from_the_console_is_rejected
+    - unit/features/daily_work/notifications/test_destinations.py::test_dns_rebinding_to_a_private_address_is_blocked
+    - unit/features/daily_work/notifications/test_destinations.py::test_redirect_to_another_host_is_blocked
     - unit/project/test_safe_code.py::test_only_listed_modules_open_connections
 V1.3.7:
   ru: Шаблоны страниц встроены в программу. Шаблоны документов меняются только в настройках.
   en: Page templates are built in. Document templates can be changed only in the configuration.
   tests:
-    - unit/features/documents/test_documents.py::test_arbitrary_text_cannot_change_the_xml_structure
-    - unit/features/documents/test_documents.py::test_invalid_template_is_rejected
+    - unit/features/federal/documents/test_documents.py::test_arbitrary_text_cannot_change_the_xml_structure
+    - unit/features/federal/documents/test_documents.py::test_invalid_template_is_rejected
 V1.3.10:
   ru: Строки формата заданы в коде и не зависят от данных.
   en: Format strings are constants and do not depend on data.
@@ -556,8 +556,8 @@ V11.2.2:
   ru: Ключи меняются без остановки, все данные при этом перешифровываются.
   en: Keys can be rotated without downtime, and all data is re-encrypted.
   tests:
-    - unit/features/keys/test_key_change.py::test_rotation_survives_a_kill_at_every_step
-    - unit/features/keys/test_key_change.py::test_rotation_covers_every_encrypted_column_and_index
+    - unit/features/administration/keys/test_key_change.py::test_rotation_survives_a_kill_at_every_step
+    - unit/features/administration/keys/test_key_change.py::test_rotation_covers_every_encrypted_column_and_index
 V11.2.3:
   ru: Длина ключей шифрования базы данных — 256 бит.
   en: Database encryption keys have 256 bits.
@@ -816,7 +816,7 @@ V16.4.2:
   tests:
     - unit/store/test_journal.py::test_deleted_entry_is_detected
     - unit/store/test_journal.py::test_forged_checkpoint_is_detected
-    - unit/features/journal/test_journal_file.py::test_each_kind_of_tampering_is_reported
+    - unit/features/administration/journal/test_journal_file.py::test_each_kind_of_tampering_is_reported
 V16.4.3:
   ru: >-
     Контрольные точки журнала отправляются на другой сервер. Для передачи stderr настройте сборщик журналов.

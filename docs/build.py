@@ -24,7 +24,7 @@ from medmost.console import manual
 from medmost.domain.rollout.stages import Stage
 from medmost.domain.states import DeliveryState, Hold, PairState, Presence, SendResult
 from medmost.domain.wait_reasons import WaitReason
-from medmost.features.mappings.reference import json_schema, page
+from medmost.features.rollout.mappings.reference import json_schema, page
 from medmost.i18n.names import Lang
 from medmost.systems.adapter.definition.language import ClassFile, SystemFile
 

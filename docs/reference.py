@@ -28,8 +28,8 @@ from medmost.cli.main import app
 from medmost.config.settings import Config, Recipient
 from medmost.console.app import make_console
 from medmost.domain.limits import LIMITS
-from medmost.features.mappings.tables import markdown, tables
-from medmost.features.tasks.causes import CAUSES
+from medmost.features.daily_work.tasks.causes import CAUSES
+from medmost.features.rollout.mappings.tables import markdown, tables
 from medmost.files.validation import unwrap_type
 from medmost.i18n.names import Lang
 from medmost.mapping import load_mappings

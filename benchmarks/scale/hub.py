@@ -12,7 +12,7 @@ from unittest.mock import patch
 from benchmarks.city.citizens import STEPS
 from benchmarks.scale.case import Case, Phase
 from benchmarks.scale.installation import Installation
-from medmost.features.booking import clinics
+from medmost.features.federal.booking import clinics
 from medmost_demo.channel_activity import export
 from medmost_stand.gosuslugi.fer.client import HubSession, text_of
 from medmost_stand.gosuslugi.fer.service import ADDRESS

@@ -24,7 +24,7 @@ from medmost.config import Config
 from medmost.config.loader import load_config
 from medmost.console.app import make_console
 from medmost.dispatch import operate
-from medmost.features.booking.runner import BookingRunner
+from medmost.features.federal.booking.runner import BookingRunner
 from medmost.server.http import serve
 from medmost.server.run import citizens_page, console_ports
 from medmost_demo.channel_activity import export

@@ -13,7 +13,7 @@ from benchmarks.scale.installation import PASSWORD, Installation
 from benchmarks.scale.subjects import Subject, response
 from benchmarks.scale.town import PILOT_KIND, signature
 from medmost.dispatch import REQUESTS
-from medmost.features.exports.service import LISTS
+from medmost.features.administration.exports.service import LISTS
 from medmost.operations.base import WriteOperation
 from medmost.store.history.journal import INCIDENTS
 

@@ -16,9 +16,9 @@ from benchmarks.scale.installation import Installation
 from benchmarks.scale.multiply import LAST_COPY
 from benchmarks.scale.town import PILOT_KIND
 from medmost.bootstrap import open_app
-from medmost.features.database import cli as database_commands
-from medmost.features.documents import wrong_units
-from medmost.features.keys import rotation
+from medmost.features.administration.database import cli as database_commands
+from medmost.features.administration.keys import rotation
+from medmost.features.federal.documents import wrong_units
 from medmost.mapping.version import kind_hash
 from medmost.store.channels import bookings
 from medmost.store.controls import mapping_versions

@@ -23,7 +23,7 @@ from benchmarks.scale.multiply import multiply
 from benchmarks.scale.server import Databases
 from benchmarks.scale.verdict import Measurement, Results, most_buffers
 from medmost import failures
-from medmost.features.keys import rotation
+from medmost.features.administration.keys import rotation
 from medmost.store import rollback
 from medmost.store.backends.postgresql_replication import identity
 

@@ -8,7 +8,7 @@ from typing import Final
 
 from benchmarks.scale.installation import PASSWORD, Installation
 from medmost.dispatch import run
-from medmost.features.documents.schemas import ShowDocument
+from medmost.features.federal.documents.schemas import ShowDocument
 from medmost.store.channels import documents
 from medmost.store.leader import SoleProcess
 from medmost.sync.engine.housekeeping import run_housekeeping

@@ -54,8 +54,8 @@ from medmost.systems.soap.envelope import Templates
 from medmost.translation import Message
 
 if TYPE_CHECKING:
-    from medmost.features.documents.drafts import DraftBuilder
-    from medmost.features.notifications.notifier import Notifier
+    from medmost.features.daily_work.notifications.notifier import Notifier
+    from medmost.features.federal.documents.drafts import DraftBuilder
 
 TEMPLATES_DIR = "templates"
 """The configuration subdirectory whose files override the built-in message templates and code tables."""
@@ -84,7 +84,7 @@ class App:
     renewals: list[Callable[[Config], None]] = field(default_factory=list)
     """Callbacks that receive the new configuration when secrets are reloaded."""
     conflict_signatures: dict[int, str] = field(default_factory=dict)
-    """The cached grouping key of each open conflict (see `features.conflicts.grouping`)."""
+    """The cached grouping key of each open conflict (see `features.records.conflicts.grouping`)."""
     key_rotation_lock: asyncio.Lock = field(default_factory=asyncio.Lock)
     live_settings: LiveSettings = field(init=False)
     amended_mappings: AmendedMappings = field(init=False)

@@ -25,7 +25,7 @@ from medmost.domain.states import DeliveryState, PairState, SendResult
 from medmost.i18n.safety_stops import REASONS
 
 if TYPE_CHECKING:
-    from medmost.features.status.schemas import Status, SystemStatus
+    from medmost.features.daily_work.status.schemas import Status, SystemStatus
 
 OTHER: Final = "other"
 CONTENT_TYPE: Final = CONTENT_TYPE_LATEST

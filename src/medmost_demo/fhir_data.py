@@ -17,9 +17,9 @@ from medmost.domain.errors import Fatal
 from medmost.domain.reasons import rejection_of, review_reason
 from medmost.domain.record import Doc
 from medmost.domain.states import PairState
-from medmost.features.links.schemas import ImportLinks
-from medmost.features.migration.schemas import Migrate, MigrationResult
-from medmost.features.pairs import suspended
+from medmost.features.citizens.links.schemas import ImportLinks
+from medmost.features.reconciliation.migration.schemas import Migrate, MigrationResult
+from medmost.features.records.pairs import suspended
 from medmost.i18n.choices import HOLD_LABELS
 from medmost.i18n.field_errors import invalid_reason
 from medmost.store.records import pairs

@@ -12,7 +12,7 @@ from pathlib import Path
 from playwright.async_api import expect
 
 from browser.chromium import MARKS, MonitoredBrowser
-from medmost.features.documents.cda.parse import read_header
+from medmost.features.federal.documents.cda.parse import read_header
 from medmost_stand.doctor import sign
 from support.e2e.processes import (
     link_all_citizens,

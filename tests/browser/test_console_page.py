@@ -17,7 +17,7 @@ from playwright.async_api import Page, expect
 from browser.chromium import MARKS, MonitoredBrowser, has_no_overflow
 from medmost.console.app import make_console
 from medmost.domain.record import Side
-from medmost.features.status.schemas import Status
+from medmost.features.daily_work.status.schemas import Status
 from medmost.operations.base import Attention
 from medmost.operations.conditions import Conditions, Disruption
 from medmost.operations.results import Coverage

@@ -25,7 +25,7 @@ from browser.chromium import (
     open_in_place,
 )
 from medmost.auth.roles import RIGHTS, Right, Role
-from medmost.features.exports import views as exports
+from medmost.features.administration.exports import views as exports
 from support.console.populated import populate_all_pages
 from support.console.routes import FILES, address_of, sensitive_actions, user_routes
 from support.console.server import ConsoleEnv, console_env

@@ -12,8 +12,8 @@ from playwright.async_api import Locator, Page, expect
 
 from browser.chromium import MARKS, MonitoredBrowser, accessibility_problems
 from medmost.dispatch import run
-from medmost.features.pairs.schemas import ListPairs
-from medmost.features.stages.schemas import SetPause
+from medmost.features.records.pairs.schemas import ListPairs
+from medmost.features.rollout.stages.schemas import SetPause
 from support.console.server import ConsoleEnv, console_env, policy
 from support.console.users import PASSWORD
 from support.memory.app import ManualClock

@@ -10,7 +10,7 @@ from yarl import URL
 
 from browser.chromium import MARKS, MonitoredBrowser, accessibility_problems
 from medmost.dispatch import run
-from medmost.features.stages.schemas import SetPause
+from medmost.features.rollout.stages.schemas import SetPause
 from medmost_demo.channels import SIMULATOR_FLAGS
 from support.console.server import ConsoleEnv, console_env
 from support.console.users import PASSWORD

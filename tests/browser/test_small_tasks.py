@@ -11,7 +11,7 @@ import pytest_asyncio
 from playwright.async_api import Page, expect
 
 from browser.chromium import MARKS, MonitoredBrowser, axe_violations, has_no_overflow
-from medmost.features.tasks import views
+from medmost.features.daily_work.tasks import views
 from medmost.store.controls import safety_stops
 from medmost.web.params import LIST_PAGE_SIZE
 from support.console.server import ConsoleEnv, console_env, policy

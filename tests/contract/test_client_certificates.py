@@ -20,7 +20,7 @@ from tools.ports import free_port
 from contract.system_harness import MemoryVault
 from medmost.config import Config, describe, load_config
 from medmost.domain.errors import Fatal
-from medmost.features.checks.access import check_client_certificates
+from medmost.features.setup.checks.access import check_client_certificates
 from medmost.systems.adapter.definition.load import shipped
 from medmost.systems.clock import MachineClock
 from medmost.systems.connect import connect_emias, create_transport

@@ -12,7 +12,7 @@ import pytest
 from contract.system_harness import MemoryVault
 from medmost.domain.errors import Refused, Stale, Transient
 from medmost.domain.record import Observation
-from medmost.features.connect.system_probe import PAGE_SIZE, SystemProbe
+from medmost.features.setup.connect.system_probe import PAGE_SIZE, SystemProbe
 from medmost.mapping.load import load_mappings
 from medmost.systems.adapter.definition.language import SystemFile
 from medmost.systems.adapter.definition.load import shipped

@@ -18,8 +18,8 @@ from medmost.config.settings import JournalSettings
 from medmost.crypto.signing_key import read_public
 from medmost.dispatch import operate
 from medmost.domain.errors import Fatal
-from medmost.features.journal.anchoring import CheckpointService
-from medmost.features.journal.export import verify_files
+from medmost.features.administration.journal.anchoring import CheckpointService
+from medmost.features.administration.journal.export import verify_files
 from medmost.store import retention
 from medmost.store.backends import postgresql_partitions
 from medmost.store.backends.postgresql import PostgresqlDatabase

@@ -12,7 +12,7 @@ import pytest
 
 from medmost.domain.record import Side
 from medmost.domain.traffic.priorities import FIRST_HISTORY_RANK
-from medmost.features.migration import store as migration
+from medmost.features.reconciliation.migration import store as migration
 from medmost.store.backends.postgresql import PostgresqlDatabase
 from medmost.store.backends.sqlite import SqliteDatabase
 from medmost.store.database import Database

@@ -15,11 +15,11 @@ import pytest
 from medmost.app import App
 from medmost.config.horizons import horizons_of
 from medmost.dispatch import operate
-from medmost.features.keys import rotation
-from medmost.features.pairs.invalid_records_service import list_causes
-from medmost.features.pairs.schemas import ListCauses, ListPairs
-from medmost.features.pairs.service import list_pairs
-from medmost.features.patients import store as patient_store
+from medmost.features.administration.keys import rotation
+from medmost.features.daily_work.patients import store as patient_store
+from medmost.features.records.pairs.invalid_records_service import list_causes
+from medmost.features.records.pairs.schemas import ListCauses, ListPairs
+from medmost.features.records.pairs.service import list_pairs
 from medmost.server.jobs import jobs
 from medmost.store import reindex
 from medmost.store.backends.postgresql import PostgresqlDatabase

@@ -20,7 +20,7 @@ from medmost.domain.errors import Fatal
 from medmost.domain.record import Pair, PendingDecision, Rejection, Sent, Side, SideState, packed
 from medmost.domain.states import DeliveryState, PairState, Presence
 from medmost.domain.traffic.priorities import lane_of
-from medmost.features.assignments import store as assignments
+from medmost.features.records.assignments import store as assignments
 from medmost.store import retention, settings
 from medmost.store.backends.postgresql import PostgresqlDatabase
 from medmost.store.backends.sqlite import SqliteDatabase

@@ -16,7 +16,7 @@ from contract.fhir_harness import KINDS, FhirHarness, open_fhir_harness
 from contract.system_harness import SystemHarness, change, creation, read_all, running
 from medmost.domain.errors import Refused, Stale, Transient
 from medmost.domain.record import Side
-from medmost.features.connect.system_probe import PAGE_SIZE, SystemProbe
+from medmost.features.setup.connect.system_probe import PAGE_SIZE, SystemProbe
 from medmost.mapping.load import load_mappings
 from medmost.systems.adapter.definition.load import SHIPPED, shipped
 

@@ -10,7 +10,7 @@ import pytest
 from contract.system_harness import MemoryVault, read_all
 from medmost.domain.errors import Stale, Transient
 from medmost.domain.record import Observation
-from medmost.features.connect.system_probe import SystemProbe
+from medmost.features.setup.connect.system_probe import SystemProbe
 from medmost.mapping.load import KindFolders, load_mappings
 from medmost.systems.adapter.definition.load import load_system
 from medmost.systems.adapter.system import DeclarativeSystem

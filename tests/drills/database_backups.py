@@ -7,9 +7,9 @@ import subprocess
 import pytest
 
 from medmost.config import load_config
-from medmost.features.database import cli as database_cli
-from medmost.features.database.restore import restore_state
-from medmost.features.keys.schemas import CreatePatientKeys
+from medmost.features.administration.database import cli as database_cli
+from medmost.features.administration.database.restore import restore_state
+from medmost.features.administration.keys.schemas import CreatePatientKeys
 from medmost.store.backends.postgresql_connection import ServerClock
 from support.databases import recreate
 

@@ -17,11 +17,11 @@ from medmost import app as medmost_app
 from medmost import dispatch
 from medmost.domain.errors import MedmostError
 from medmost.domain.values.moscow_time import MOSCOW
-from medmost.features.booking.runner import BookingRunner
-from medmost.features.documents.dictionaries.loader import import_dictionary
-from medmost.features.insurance import client as ferzl
-from medmost.features.status.schemas import ShowStatus
-from medmost.features.status.views import overview
+from medmost.features.daily_work.status.schemas import ShowStatus
+from medmost.features.daily_work.status.views import overview
+from medmost.features.federal.booking.runner import BookingRunner
+from medmost.features.federal.documents.dictionaries.loader import import_dictionary
+from medmost.features.federal.insurance import client as ferzl
 from medmost.server.run import citizens_page, console_ports, registry_endpoint
 from medmost.systems.http.transport import HttpResponse, NoResponse
 from medmost.systems.signing.signer import make_signer
@@ -108,7 +108,7 @@ class FailingSite(Site):
     def connect(self, patch):
         patch.setattr("medmost.systems.connect.create_transport", lambda _: self)
         patch.setattr(medmost_app, "create_transport", lambda _: self)
-        patch.setattr("medmost.features.notifications.notifier.recipients", lambda _: ("",))
+        patch.setattr("medmost.features.daily_work.notifications.notifier.recipients", lambda _: ("",))
         patch.setattr(ferzl, "AiohttpTransport", lambda **_: self)
         patch.setattr(asyncio, "create_subprocess_exec", self._start_signing_program)
         patch.setattr("medmost.sync.outbound.deliver.IDLE_SECONDS", 5.0)  # saves CPU time

@@ -8,8 +8,8 @@ from textwrap import dedent
 
 from drills.harness import MINUTE
 from drills.outside_parts import FEDERAL_SERVICES, FailingSite
-from medmost.features.documents.dictionaries.loader import import_dictionary
-from medmost.features.links.schemas import ImportLinks
+from medmost.features.citizens.links.schemas import ImportLinks
+from medmost.features.federal.documents.dictionaries.loader import import_dictionary
 from medmost.server.run import registry_endpoint
 from simulation import documents
 from support.documents import clinic

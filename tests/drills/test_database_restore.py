@@ -13,7 +13,7 @@ from drills.database_backups import SqliteBackups
 from drills.harness import DAY, HOUR, IS_FULL, MINUTE
 from drills.restore_day import POLICY
 from drills.restore_site import RestoreSite
-from medmost.features.audit import sliced
+from medmost.features.reconciliation.audit import sliced
 from simulation.lasting_gateway import count_rows
 
 pytestmark = pytest.mark.slow

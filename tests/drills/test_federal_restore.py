@@ -9,7 +9,7 @@ import pytest
 
 from drills.harness import DAY, HOUR, MINUTE
 from drills.outside_parts import PATIENT, FailingSite, federal_only
-from medmost.features.audit import sliced
+from medmost.features.reconciliation.audit import sliced
 
 pytestmark = pytest.mark.slow
 

@@ -13,8 +13,8 @@ import pytest
 
 from drills.harness import DAY, HOUR, IS_FULL, MINUTE, Site
 from medmost.domain.values.moscow_time import MOSCOW
-from medmost.features.audit.sliced import MAX_SMALL_KIND_PAIRS
-from medmost.features.runs import store as runs
+from medmost.features.reconciliation.audit.sliced import MAX_SMALL_KIND_PAIRS
+from medmost.features.reconciliation.runs import store as runs
 from medmost.server.job_runner import run_job
 from medmost.server.jobs import job_table
 from medmost.server.run import operation_runner
@@ -144,7 +144,7 @@ def test_only_a_manual_audit_lists_the_slots_that_ended_long_ago(tmp_path, clini
         return await site.last_audit(), await site.app.verification.ages()
 
     with Clinic.create(tmp_path, clinic) as site:
-        site.patch.setattr("medmost.features.audit.sliced.MAX_SMALL_KIND_PAIRS", 2)
+        site.patch.setattr("medmost.features.reconciliation.audit.sliced.MAX_SMALL_KIND_PAIRS", 2)
         site.publish(1, count=5)
         site.skip_to(40, 9)
         site.publish(50, count=5)

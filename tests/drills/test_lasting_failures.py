@@ -14,9 +14,9 @@ import pytest
 from drills.harness import HOUR, IS_FULL, MINUTE
 from drills.outside_parts import FERZL, SMEV, FailingSite, federal_only, is_write
 from medmost.domain.values.moscow_time import MOSCOW
-from medmost.features.notifications.state import Event
-from medmost.features.patients.coverage import explain_coverage
-from medmost.features.status.cli import print_status
+from medmost.features.daily_work.notifications.state import Event
+from medmost.features.daily_work.patients.coverage import explain_coverage
+from medmost.features.daily_work.status.cli import print_status
 from medmost.i18n.routes import describe_stall
 from medmost.terminal.output import out
 

@@ -13,7 +13,7 @@ import pytest
 from drills.harness import MINUTE
 from drills.pilot_city import LABORATORY, PILOT, REST, WAVE, City
 from medmost.config import load_config
-from medmost.features.database.restore import restore_state
+from medmost.features.administration.database.restore import restore_state
 
 pytestmark = pytest.mark.slow
 RECALL = f"medmost clinics disconnect {LABORATORY} --kind result"

@@ -20,7 +20,7 @@ from drills.restorable_clinics import CLINICS
 from drills.restore_day import AFTER_THE_DAY, POLICY
 from drills.restore_site import MIDNIGHT, RestoreSite
 from medmost.config import load_config
-from medmost.features.database.restore import restore_state
+from medmost.features.administration.database.restore import restore_state
 
 pytestmark = pytest.mark.slow
 AFTER_THE_LATER_PATIENT = AFTER_THE_DAY | {

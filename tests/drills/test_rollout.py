@@ -17,7 +17,7 @@ from drills.harness import DAY, HOUR, IS_FULL, MINUTE, Site
 from drills.rollout_clinic import BOOKING_DAYS, EMIAS, FIRST_MONDAY, PORTAL, Clinic, is_working_day
 from medmost.config.defaults import write_defaults
 from medmost.domain.kinds import BUILTIN_KINDS
-from medmost.features.links.schemas import ImportLinks
+from medmost.features.citizens.links.schemas import ImportLinks
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(3600)]
 

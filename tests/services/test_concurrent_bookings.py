@@ -11,8 +11,8 @@ import psycopg
 import pytest
 
 from medmost.domain.record import Side
-from medmost.features.booking.citizen_visits import CitizenVisits
-from medmost.features.booking.directory import moscow_time, parse_slot_id
+from medmost.features.federal.booking.citizen_visits import CitizenVisits
+from medmost.features.federal.booking.directory import moscow_time, parse_slot_id
 from medmost.store import erasure
 from medmost.store.backends.postgresql import WRITE_LOCK, PostgresqlDatabase
 from medmost.store.channels import bookings

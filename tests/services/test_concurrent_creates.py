@@ -14,7 +14,7 @@ import pytest
 from medmost.domain.errors import Fatal
 from medmost.domain.read_purposes import WEBHOOK
 from medmost.domain.record import Observation, Pair, Side
-from medmost.features.keys import rotation
+from medmost.features.administration.keys import rotation
 from medmost.store import rollback
 from medmost.store.backends.postgresql import WRITE_LOCK, PostgresqlDatabase
 from medmost.store.records import compression, pairs

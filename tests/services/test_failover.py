@@ -16,7 +16,7 @@ import pytest
 
 from medmost.domain.errors import Unusable
 from medmost.domain.record import Side
-from medmost.features.checks.standbys import check_standbys
+from medmost.features.setup.checks.standbys import check_standbys
 from medmost.store import settings, switchover
 from medmost.store.backends.postgresql import WRITE_LOCK, PostgresqlDatabase
 from medmost.store.backends.postgresql_connection import ServerConnection

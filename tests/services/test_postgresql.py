@@ -23,15 +23,15 @@ from medmost.crypto.master_key import LocalKey
 from medmost.domain.errors import Fatal, Unusable
 from medmost.domain.record import Pair, SideState
 from medmost.domain.traffic.priorities import lane_of
-from medmost.features.audit.schemas import AuditNow
-from medmost.features.database.to_postgresql import copy_to_postgresql
-from medmost.features.journal import checkpoints
-from medmost.features.journal.checkpoints import Checkpoint
-from medmost.features.keys import rotation
-from medmost.features.keys.rotation import RotationAuthor
-from medmost.features.migration.schemas import Migrate
-from medmost.features.runs import store as runs
-from medmost.features.runs.progress import hold_run_lease
+from medmost.features.administration.database.to_postgresql import copy_to_postgresql
+from medmost.features.administration.journal import checkpoints
+from medmost.features.administration.journal.checkpoints import Checkpoint
+from medmost.features.administration.keys import rotation
+from medmost.features.administration.keys.rotation import RotationAuthor
+from medmost.features.reconciliation.audit.schemas import AuditNow
+from medmost.features.reconciliation.migration.schemas import Migrate
+from medmost.features.reconciliation.runs import store as runs
+from medmost.features.reconciliation.runs.progress import hold_run_lease
 from medmost.store import key_ring, leader, settings
 from medmost.store.backends.postgresql import PostgresqlDatabase
 from medmost.store.backends.postgresql_connection import SETTINGS

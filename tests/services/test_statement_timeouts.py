@@ -11,9 +11,9 @@ import pytest
 from medmost.domain.errors import StatementTimeout
 from medmost.domain.record import Side
 from medmost.domain.routes import JOB_EXPIRY_SECONDS
-from medmost.features.notifications.forwarding import forward_events
-from medmost.features.status.collect import stalled_routes
-from medmost.features.status.route_monitor import review_routes
+from medmost.features.daily_work.notifications.forwarding import forward_events
+from medmost.features.daily_work.status.collect import stalled_routes
+from medmost.features.daily_work.status.route_monitor import review_routes
 from medmost.server import job_runner
 from medmost.store import settings, timeouts
 from medmost.store.backends.postgresql import PostgresqlDatabase

@@ -10,8 +10,8 @@ from contextlib import suppress
 from types import SimpleNamespace
 
 from medmost.domain.errors import MedmostError
-from medmost.features.pairs.release_service import release_pair
-from medmost.features.pairs.schemas import ReleasePair
+from medmost.features.records.pairs.release_service import release_pair
+from medmost.features.records.pairs.schemas import ReleasePair
 from medmost.store.records import pairs
 from simulation.faults import CARD_RESTORED, HISTORY_ROLLBACK, RELINKED, TAKEN_OVER
 from simulation.identities import IdentityProcess, IdentitySimulation, card_fields

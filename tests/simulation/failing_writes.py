@@ -8,8 +8,8 @@ from types import SimpleNamespace
 from typing import Any
 
 from medmost.domain.record import Side
-from medmost.features.failed_deliveries.service import retry_or_drop
-from medmost.features.tasks import store as tasks
+from medmost.features.daily_work.tasks import store as tasks
+from medmost.features.records.failed_deliveries.service import retry_or_drop
 from medmost.store.records import deliveries
 from simulation.faults import FAILING_WRITES
 from simulation.runner import Plan, Simulation

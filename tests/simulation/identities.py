@@ -17,10 +17,10 @@ from typing import Any
 from stdnum import luhn
 
 from medmost.domain.errors import Refused
-from medmost.features.citizen.export import as_json, collect
-from medmost.features.citizen.policies import choices_of
-from medmost.features.links.create import LinkRequest, open_link
-from medmost.features.links.matching import person_of_holder
+from medmost.features.citizens.citizen.export import as_json, collect
+from medmost.features.citizens.citizen.policies import choices_of
+from medmost.features.citizens.links.create import LinkRequest, open_link
+from medmost.features.citizens.links.matching import person_of_holder
 from medmost.store.controls import stages
 from medmost.systems.gosuslugi.policy_holders import EsiaPolicyHolder, Policy
 from simulation.documents import BOTH, DOCTORS, STATES, STATUS, letters, new_document, status_of

@@ -18,7 +18,7 @@ import pytest
 from medmost import bootstrap, dispatch
 from medmost.config import load_config
 from medmost.domain.kinds import BUILTIN_KINDS
-from medmost.features.links.schemas import ImportLinks
+from medmost.features.citizens.links.schemas import ImportLinks
 from medmost.server.job_runner import run_job
 from medmost.server.jobs import job_table
 from medmost.server.run import operation_runner

@@ -39,15 +39,15 @@ from medmost.domain.consent import moscow_date
 from medmost.domain.errors import Fatal, MedmostError
 from medmost.domain.record import BOTH, Side, SideState
 from medmost.domain.rereads import StatedTimes
-from medmost.features.conflicts.schemas import ResolveConflict
-from medmost.features.conflicts.service import resolve_conflict
-from medmost.features.erasure.schemas import ErasePerson
-from medmost.features.erasure.service import erase_person
-from medmost.features.links.bulk_import_service import add_links
-from medmost.features.links.row_validation import ConsentRow, read_row
-from medmost.features.links.schemas import ImportLinks
-from medmost.features.mappings.drift_service import end_drift
-from medmost.features.mappings.schemas import EndDrift
+from medmost.features.administration.erasure.schemas import ErasePerson
+from medmost.features.administration.erasure.service import erase_person
+from medmost.features.citizens.links.bulk_import_service import add_links
+from medmost.features.citizens.links.row_validation import ConsentRow, read_row
+from medmost.features.citizens.links.schemas import ImportLinks
+from medmost.features.records.conflicts.schemas import ResolveConflict
+from medmost.features.records.conflicts.service import resolve_conflict
+from medmost.features.rollout.mappings.drift_service import end_drift
+from medmost.features.rollout.mappings.schemas import EndDrift
 from medmost.mapping import load_mappings
 from medmost.queue.embedded import Wakeup
 from medmost.store import key_ring, settings

@@ -22,7 +22,7 @@ from medmost.domain.appointments.table import Action, Flow, Phase
 from medmost.domain.errors import MedmostError, Refused
 from medmost.domain.record import Observation, Side
 from medmost.domain.states import DeliveryState
-from medmost.features.conflicts import service as conflict_service
+from medmost.features.records.conflicts import service as conflict_service
 from medmost.store import erasure
 from medmost.store.history import journal
 from medmost.store.records import deliveries, links

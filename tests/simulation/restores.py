@@ -16,10 +16,10 @@ from typing import Any
 
 from medmost.domain.errors import MedmostError
 from medmost.domain.record import Side
-from medmost.features.audit.repair import repair
-from medmost.features.audit.schemas import AuditFinding
-from medmost.features.conflicts.schemas import ShowConflict
-from medmost.features.conflicts.service import show_conflict
+from medmost.features.reconciliation.audit.repair import repair
+from medmost.features.reconciliation.audit.schemas import AuditFinding
+from medmost.features.records.conflicts.schemas import ShowConflict
+from medmost.features.records.conflicts.service import show_conflict
 from medmost.store.recovery_files import RecoveryFiles
 from medmost.sync.engine.recovery import check_for_rollback, withdraw_durably
 from simulation.documents import BOTH, DOCTORS, STATES, STATUS, new_document, slot_of, status_of

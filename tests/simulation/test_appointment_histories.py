@@ -19,7 +19,7 @@ import pytest
 from medmost.domain.appointments.table import UnlinkedBookings
 from medmost.domain.read_purposes import WEBHOOK
 from medmost.domain.record import Side
-from medmost.features.links.create import LinkRequest, open_link
+from medmost.features.citizens.links.create import LinkRequest, open_link
 from medmost.store.records import deliveries
 from medmost.sync.inbound.ingest import ingest_mapped
 from medmost.sync.rereads.patient_links import close_link

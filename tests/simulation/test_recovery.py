@@ -17,8 +17,8 @@ from msgspec.structs import replace
 from medmost.domain.errors import Transient
 from medmost.domain.record import Side
 from medmost.domain.values.maintenance_windows import MOSCOW
-from medmost.features.status.schemas import Status
-from medmost.features.status.warnings import concerns
+from medmost.features.daily_work.status.schemas import Status
+from medmost.features.daily_work.status.warnings import concerns
 from medmost.sync.pairs.working_set import WorkingSet
 from medmost.systems.http.pacing import current_caller
 from medmost.systems.http.transport import HttpResponse

@@ -17,8 +17,8 @@ from pathlib import Path
 
 from medmost.config.errors import ConfigErrors, Source
 from medmost.domain.errors import MedmostError
-from medmost.features.documents.dictionaries.readers import read_dictionaries
-from medmost.features.links.consent_file import read_consents
+from medmost.features.citizens.links.consent_file import read_consents
+from medmost.features.federal.documents.dictionaries.readers import read_dictionaries
 from medmost.files.yaml_source import YamlSource
 from medmost.systems.http.record_filter import CHUNK_BYTES, StreamingRecordFilter
 from medmost.systems.soap.envelope import InvalidEnvelope, read_message

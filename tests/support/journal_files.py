@@ -12,9 +12,9 @@ from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption,
 
 from medmost.crypto.cipher import Cipher
 from medmost.crypto.signing_key import LocalSigningKey, as_pem, read_public
-from medmost.features.journal import checkpoints
-from medmost.features.journal.checkpoints import Checkpoint, key_fingerprint
-from medmost.features.journal.export import JournalFile, VerificationResult, verify_files
+from medmost.features.administration.journal import checkpoints
+from medmost.features.administration.journal.checkpoints import Checkpoint, key_fingerprint
+from medmost.features.administration.journal.export import JournalFile, VerificationResult, verify_files
 from medmost.store.history import journal
 
 CIPHER = Cipher(bytes(range(32)))

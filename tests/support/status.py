@@ -6,7 +6,7 @@ from typing import Any
 
 import msgspec
 
-from medmost.features.status.schemas import Deliveries, KindStatus, Status, SystemStatus
+from medmost.features.daily_work.status.schemas import Deliveries, KindStatus, Status, SystemStatus
 
 
 def _with_defaults(struct: type[msgspec.Struct], values: dict[str, Any]) -> dict[str, Any]:

@@ -11,10 +11,10 @@ from typing import Any
 import pytest
 
 from medmost import dispatch
-from medmost.features.exports import service, views
-from medmost.features.exports.schemas import Export
-from medmost.features.journal.schemas import ListJournal, VerifyJournal
-from medmost.features.status.collect import status
+from medmost.features.administration.exports import service, views
+from medmost.features.administration.exports.schemas import Export
+from medmost.features.administration.journal.schemas import ListJournal, VerifyJournal
+from medmost.features.daily_work.status.collect import status
 from medmost.store.database import READER, Reader
 from medmost.store.history.journal import INCIDENTS
 from support.memory.app import MemoryEnv, memory_env

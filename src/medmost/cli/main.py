@@ -20,24 +20,24 @@ from medmost.cli.demo_command import demo
 from medmost.cli.lazy_commands import LazyGroup, prune_commands
 from medmost.cli.usage import COMPLETE_VARIABLE, Commands, run_commands
 from medmost.domain.errors import MedmostError
-from medmost.features.acceptance.cli import accept
-from medmost.features.checks.cli import check
-from medmost.features.clinics.cli import clinics_app
-from medmost.features.conflicts.cli import conflicts_app
-from medmost.features.database.cli import back_up_state, print_restored, restore_summary
-from medmost.features.erasure.cli import erase
-from medmost.features.failed_deliveries.cli import failed_deliveries_app
-from medmost.features.migration.cli import audit, migrate
-from medmost.features.pairs.cli import pairs_app
-from medmost.features.registration.cli import access
-from medmost.features.stages.schemas import SetPause
-from medmost.features.status.cli import (
+from medmost.features.administration.database.cli import back_up_state, print_restored, restore_summary
+from medmost.features.administration.erasure.cli import erase
+from medmost.features.daily_work.clinics.cli import clinics_app
+from medmost.features.daily_work.status.cli import (
     print_shift,
     print_status,
     print_synced,
 )
-from medmost.features.status.schemas import ShowShift, ShowStatus, SyncNow
-from medmost.features.tasks.cli import tasks
+from medmost.features.daily_work.status.schemas import ShowShift, ShowStatus, SyncNow
+from medmost.features.daily_work.tasks.cli import tasks
+from medmost.features.reconciliation.migration.cli import audit, migrate
+from medmost.features.records.conflicts.cli import conflicts_app
+from medmost.features.records.failed_deliveries.cli import failed_deliveries_app
+from medmost.features.records.pairs.cli import pairs_app
+from medmost.features.rollout.stages.schemas import SetPause
+from medmost.features.setup.acceptance.cli import accept
+from medmost.features.setup.checks.cli import check
+from medmost.features.setup.registration.cli import access
 from medmost.terminal.config import config_folder, load_command_config, print_restart_warning
 from medmost.terminal.execute import finish, perform, run_and_confirm, run_and_print
 from medmost.terminal.options import AlwaysJson, Config, Json, Kind
@@ -66,38 +66,52 @@ GROUPS: Final[dict[str, typer.Typer]] = {
     "records": pairs_app,
     "clinics": clinics_app,
     "conflicts": conflicts_app,
-    "patient": LazyGroup("medmost.features.patients.cli", help="Explain which records a citizen sees"),
-    "link": LazyGroup("medmost.features.links.cli", help="Manage links between accounts and policies"),
-    "stage": LazyGroup("medmost.features.stages.cli", help="Manage the rollout stages"),
-    "channel": LazyGroup("medmost.features.stages.channel_cli", help="Manage the channels to Gosuslugi"),
-    "system": LazyGroup("medmost.features.connect.cli", help="Check systems defined in system files"),
+    "patient": LazyGroup(
+        "medmost.features.daily_work.patients.cli", help="Explain which records a citizen sees"
+    ),
+    "link": LazyGroup(
+        "medmost.features.citizens.links.cli", help="Manage links between accounts and policies"
+    ),
+    "stage": LazyGroup("medmost.features.rollout.stages.cli", help="Manage the rollout stages"),
+    "channel": LazyGroup(
+        "medmost.features.rollout.stages.channel_cli", help="Manage the channels to Gosuslugi"
+    ),
+    "system": LazyGroup("medmost.features.setup.connect.cli", help="Check systems defined in system files"),
     "config": config_app,
-    "journal": LazyGroup("medmost.features.journal.cli", help="Export and verify the audit log"),
+    "journal": LazyGroup(
+        "medmost.features.administration.journal.cli", help="Export and verify the audit log"
+    ),
     "failed-deliveries": failed_deliveries_app,
-    "mapping": LazyGroup("medmost.features.mappings.cli", help="Manage field mappings"),
+    "mapping": LazyGroup("medmost.features.rollout.mappings.cli", help="Manage field mappings"),
     "dictionaries": LazyGroup(
-        "medmost.features.documents.dictionaries.cli", help="Manage the official dictionaries for documents"
+        "medmost.features.federal.documents.dictionaries.cli",
+        help="Manage the official dictionaries for documents",
     ),
     "documents": LazyGroup(
-        "medmost.features.documents.cli", help="Manage documents for REMD and their signatures"
+        "medmost.features.federal.documents.cli", help="Manage documents for REMD and their signatures"
     ),
-    "safety-stops": LazyGroup("medmost.features.safety_stops.cli", help="Review and release safety stops"),
-    "user": LazyGroup("medmost.features.users.cli", help="Manage web console users"),
+    "safety-stops": LazyGroup(
+        "medmost.features.daily_work.safety_stops.cli", help="Review and release safety stops"
+    ),
+    "user": LazyGroup("medmost.features.administration.users.cli", help="Manage web console users"),
     "notifications": LazyGroup(
-        "medmost.features.notifications.cli",
+        "medmost.features.daily_work.notifications.cli",
         help="Manage notifications and incidents",
     ),
-    "database": LazyGroup("medmost.features.database.cli", help="Manage the database"),
-    "runs": LazyGroup("medmost.features.runs.cli", help="Inspect audits, plans and migrations"),
+    "database": LazyGroup("medmost.features.administration.database.cli", help="Manage the database"),
+    "runs": LazyGroup(
+        "medmost.features.reconciliation.runs.cli", help="Inspect audits, plans and migrations"
+    ),
     "gate": LazyGroup(
-        "medmost.features.stages.cli",
+        "medmost.features.rollout.stages.cli",
         "gate_app",
         help="Inspect the criteria for the next rollout stage",
     ),
     "entries": LazyGroup(
-        "medmost.features.double_entry.cli", help="Review double entry comparisons, verdicts and statistics"
+        "medmost.features.rollout.double_entry.cli",
+        help="Review double entry comparisons, verdicts and statistics",
     ),
-    "key": LazyGroup("medmost.features.keys.cli", help="Manage the database encryption keys"),
+    "key": LazyGroup("medmost.features.administration.keys.cli", help="Manage the database encryption keys"),
 }
 
 
@@ -356,7 +370,7 @@ def _check_can_start(settings: Settings) -> None:
     """Run the startup checks that `mapping check` omits and that need no database."""
     from medmost.config.horizons import horizons_of
     from medmost.config.system_files import kind_folders, systems_of
-    from medmost.features.documents.cda.editions import load_editions
+    from medmost.features.federal.documents.cda.editions import load_editions
     from medmost.mapping.load import try_mappings
     from medmost.store.backends.sqlite_errors import check_version
 
@@ -391,7 +405,7 @@ def restore(
 
     The previous database is saved in the same directory.
     """
-    from medmost.features.database.restore import restore_state
+    from medmost.features.administration.database.restore import restore_state
 
     settings = load_command_config(config)
     with show_progress("restore"):

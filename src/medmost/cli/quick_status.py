@@ -44,8 +44,8 @@ def quick_status(args: Sequence[str]) -> int | None:
         sys.stdout.write(orjson.dumps(status, option=orjson.OPT_INDENT_2).decode() + "\n")
     else:
         from medmost.config.system_files import use_configured_titles
-        from medmost.features.status.cli import print_status
-        from medmost.features.status.schemas import Status
+        from medmost.features.daily_work.status.cli import print_status
+        from medmost.features.daily_work.status.schemas import Status
         from medmost.terminal.responses import typed
 
         use_configured_titles(config)

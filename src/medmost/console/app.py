@@ -25,7 +25,7 @@ from medmost.console.error_handlers import on_http, on_medmost, on_other, on_rec
 from medmost.console.soap import soap_routes
 from medmost.domain.errors import Fatal, MedmostError
 from medmost.domain.limits import MAX_DEPTH, MAX_REQUEST_BYTES, is_too_deep
-from medmost.features.citizen import views as citizen
+from medmost.features.citizens.citizen import views as citizen
 from medmost.operations.base import Request, ResponseT, WriteOperation
 from medmost.operations.conditions import Conditions
 from medmost.operations.discovery import modules_of

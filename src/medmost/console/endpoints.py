@@ -13,7 +13,7 @@ from litestar.params import FromPath
 from medmost.console.error_handlers import default_problem
 from medmost.domain.limits import MAX_MESSAGE_BYTES
 from medmost.domain.record import Side
-from medmost.features.status.schemas import ShowStatus, Status
+from medmost.features.daily_work.status.schemas import ShowStatus, Status
 from medmost.metrics import CONTENT_TYPE
 from medmost.web.params import OPEN, Ports
 from medmost.web.ports import maybe_await

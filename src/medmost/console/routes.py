@@ -11,28 +11,28 @@ from typing import Annotated, Final, Literal
 from litestar.params import QueryParameter
 
 from medmost.auth.roles import Right
-from medmost.features.assignments import schemas as assignments
-from medmost.features.booking import schemas as booking
-from medmost.features.bulk import schemas as bulk
-from medmost.features.checks import schemas as checks
-from medmost.features.citizen import schemas as citizen
-from medmost.features.clinics import schemas as clinics
-from medmost.features.conflicts import schemas as conflicts
-from medmost.features.documents import schemas as documents
-from medmost.features.double_entry import schemas as double_entry
-from medmost.features.failed_deliveries import schemas as failed_deliveries
-from medmost.features.journal import schemas as journal
-from medmost.features.links import schemas as links
-from medmost.features.mappings import schemas as mappings
-from medmost.features.notifications import schemas as notifications
-from medmost.features.pairs import schemas as pairs
-from medmost.features.patients import schemas as patients
-from medmost.features.safety_stops import schemas as safety_stops
-from medmost.features.schedule import schemas as schedule
-from medmost.features.stages import schemas as stages
-from medmost.features.status import schemas as status
-from medmost.features.tasks import schemas as tasks
-from medmost.features.users import schemas as users
+from medmost.features.administration.journal import schemas as journal
+from medmost.features.administration.users import schemas as users
+from medmost.features.citizens.citizen import schemas as citizen
+from medmost.features.citizens.links import schemas as links
+from medmost.features.daily_work.bulk import schemas as bulk
+from medmost.features.daily_work.clinics import schemas as clinics
+from medmost.features.daily_work.notifications import schemas as notifications
+from medmost.features.daily_work.patients import schemas as patients
+from medmost.features.daily_work.safety_stops import schemas as safety_stops
+from medmost.features.daily_work.schedule import schemas as schedule
+from medmost.features.daily_work.status import schemas as status
+from medmost.features.daily_work.tasks import schemas as tasks
+from medmost.features.federal.booking import schemas as booking
+from medmost.features.federal.documents import schemas as documents
+from medmost.features.records.assignments import schemas as assignments
+from medmost.features.records.conflicts import schemas as conflicts
+from medmost.features.records.failed_deliveries import schemas as failed_deliveries
+from medmost.features.records.pairs import schemas as pairs
+from medmost.features.rollout.double_entry import schemas as double_entry
+from medmost.features.rollout.mappings import schemas as mappings
+from medmost.features.rollout.stages import schemas as stages
+from medmost.features.setup.checks import schemas as checks
 from medmost.web.params import After, OneKind, ShortText
 from medmost.web.route_factory import route
 

@@ -170,7 +170,7 @@ class Cipher:
 
     @property
     def converted_until(self) -> bytes:
-        """During a rotation, the highest previous index that has been converted (`features.keys.reindex`)."""
+        """During a rotation, the highest previous index that has been converted (`store.reindex`)."""
         return self._keys.converted_until
 
     def use_keys(self, keys: DataKeys, version: int, converted_until: bytes = b"") -> None:

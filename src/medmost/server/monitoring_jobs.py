@@ -13,10 +13,14 @@ import structlog
 from medmost.app import App
 from medmost.config import Config
 from medmost.domain.record import Side
-from medmost.features.notifications.self_checks import certificate_events, disk_event, send_heartbeat_request
-from medmost.features.patients.coverage import measure_coverage
-from medmost.features.status.collect import status
-from medmost.features.status.conditions import save_activity
+from medmost.features.daily_work.notifications.self_checks import (
+    certificate_events,
+    disk_event,
+    send_heartbeat_request,
+)
+from medmost.features.daily_work.patients.coverage import measure_coverage
+from medmost.features.daily_work.status.collect import status
+from medmost.features.daily_work.status.conditions import save_activity
 from medmost.store import settings
 from medmost.store.controls import stages
 from medmost.store.database import Reader, reading_on

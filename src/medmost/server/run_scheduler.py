@@ -12,16 +12,16 @@ import structlog
 from medmost import failures
 from medmost.app import App
 from medmost.domain.errors import Transient
-from medmost.features.audit.schedule import SCHEDULE, count_result, schedule_audit
-from medmost.features.audit.schemas import AuditNow
-from medmost.features.audit.sliced import execute_slice as audit_slice
-from medmost.features.migration.schemas import Migrate
-from medmost.features.migration.slices import execute_slice as read_slice
-from medmost.features.runs import store as runs
-from medmost.features.runs.progress import report_stall
-from medmost.features.runs.slices import store as slices
-from medmost.features.runs.slices.execution import execute_next
-from medmost.features.runs.slices.store import Slice
+from medmost.features.reconciliation.audit.schedule import SCHEDULE, count_result, schedule_audit
+from medmost.features.reconciliation.audit.schemas import AuditNow
+from medmost.features.reconciliation.audit.sliced import execute_slice as audit_slice
+from medmost.features.reconciliation.migration.schemas import Migrate
+from medmost.features.reconciliation.migration.slices import execute_slice as read_slice
+from medmost.features.reconciliation.runs import store as runs
+from medmost.features.reconciliation.runs.progress import report_stall
+from medmost.features.reconciliation.runs.slices import store as slices
+from medmost.features.reconciliation.runs.slices.execution import execute_next
+from medmost.features.reconciliation.runs.slices.store import Slice
 from medmost.operations.progress import Operate, no_progress
 from medmost.store.transaction import Transaction
 

@@ -13,7 +13,7 @@ from medmost.config import Config
 from medmost.config.file_changes import changed_files
 from medmost.console.app import make_console
 from medmost.domain.errors import Fatal
-from medmost.features.booking.runner import BookingRunner
+from medmost.features.federal.booking.runner import BookingRunner
 from medmost.server import supervisor
 from medmost.server.control_socket import serve_control
 from medmost.server.jobs import SERVES, jobs

@@ -19,9 +19,9 @@ from medmost.web.proxies import LOOPBACK
 if TYPE_CHECKING:
     from medmost.auth.oidc import Provider
     from medmost.auth.sessions import Auth
-    from medmost.features.citizen.service import CitizenService
+    from medmost.features.citizens.citizen.service import CitizenService
     from medmost.operations.results import DisconnectedClinics
-from medmost.features.status.schemas import Status
+from medmost.features.daily_work.status.schemas import Status
 
 T = TypeVar("T")
 

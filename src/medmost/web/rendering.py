@@ -76,7 +76,7 @@ def asset(name: str) -> str:
 def template_directories() -> list[Path]:
     """Return the directory of shared layouts and macros, followed by each feature's templates."""
     web = Path(__file__).parent
-    return [web / "templates", *sorted(web.parent.glob("features/*/templates"))]
+    return [web / "templates", *sorted(web.parent.glob("features/*/*/templates"))]
 
 
 @jinja2.pass_context

@@ -81,10 +81,10 @@ async def test_status_from_running_process_imports_no_heavy_modules(systems: Sys
 
 
 async def test_command_without_a_service_imports_only_its_own_operations(systems: Systems) -> None:
-    own = "medmost.features.status.service"
-    _, loaded = await run_status(systems, names=(own, "medmost.features.migration.service"))
+    own = "medmost.features.daily_work.status.service"
+    _, loaded = await run_status(systems, names=(own, "medmost.features.reconciliation.migration.service"))
     assert own in loaded
-    assert "medmost.features.migration.service" not in loaded
+    assert "medmost.features.reconciliation.migration.service" not in loaded
 
 
 async def test_service_starts_while_a_command_holds_the_database(systems: Systems) -> None:

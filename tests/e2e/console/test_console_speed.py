@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 
 from medmost.domain.record import Pair, Side, SideState
-from medmost.features.status.collect import status
+from medmost.features.daily_work.status.collect import status
 from medmost.store.records import conflicts, pairs
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
@@ -187,7 +187,7 @@ async def test_tallies_match_row_counts(env: ConsoleEnv) -> None:
 async def test_no_page_does_work_for_every_pair(env: ConsoleEnv, monkeypatch) -> None:
     """Count SQLite's instructions. Unlike time, the count does not depend on the machine."""
     await env.backend.database.write(lambda tx: add_pairs(tx, env, PAIRS, CONFLICTS))
-    monkeypatch.setattr("medmost.features.tasks.snapshot.ITEMS_PER_SECOND", 1)
+    monkeypatch.setattr("medmost.features.daily_work.tasks.snapshot.ITEMS_PER_SECOND", 1)
     await status(env.app.engine)  # as the metrics job does
     counter = itertools.count()
 

@@ -7,8 +7,8 @@ from typing import Any
 
 import pytest
 
-from medmost.features.exports import service as exporting
-from medmost.features.links.create import LinkRequest, open_link
+from medmost.features.administration.exports import service as exporting
+from medmost.features.citizens.links.create import LinkRequest, open_link
 from support.console.server import console_env
 
 

@@ -17,13 +17,17 @@ from tools.ports import free_port
 from medmost.config import ContactSettings, Recipient
 from medmost.config.settings import EnvironmentSettings, NotificationSettings
 from medmost.domain.errors import Refused
-from medmost.features.notifications import store as contacts
-from medmost.features.notifications.notifier import Notifier
-from medmost.features.notifications.self_checks import certificate_events, disk_event, send_heartbeat_request
-from medmost.features.notifications.sender import apprise_send, is_valid_url, recipients
-from medmost.features.notifications.service import check_hosts
-from medmost.features.notifications.silences import ConsoleContact, NotifyPreferences, SilenceRule
-from medmost.features.notifications.state import Event, NotifierState, decode, encode
+from medmost.features.daily_work.notifications import store as contacts
+from medmost.features.daily_work.notifications.notifier import Notifier
+from medmost.features.daily_work.notifications.self_checks import (
+    certificate_events,
+    disk_event,
+    send_heartbeat_request,
+)
+from medmost.features.daily_work.notifications.sender import apprise_send, is_valid_url, recipients
+from medmost.features.daily_work.notifications.service import check_hosts
+from medmost.features.daily_work.notifications.silences import ConsoleContact, NotifyPreferences, SilenceRule
+from medmost.features.daily_work.notifications.state import Event, NotifierState, decode, encode
 from support.console.server import console_env
 from support.e2e.smtp_server import MailHandler, mail_server, mailbox
 

@@ -12,10 +12,10 @@ import pytest
 
 from medmost.bootstrap import poll_metrics_callback
 from medmost.domain.record import Side
-from medmost.features.patients.coverage import explain_coverage
-from medmost.features.status.conditions import current_conditions, save_activity
-from medmost.features.status.live_counts_service import show_traffic
-from medmost.features.status.schemas import ShowTraffic
+from medmost.features.daily_work.patients.coverage import explain_coverage
+from medmost.features.daily_work.status.conditions import current_conditions, save_activity
+from medmost.features.daily_work.status.live_counts_service import show_traffic
+from medmost.features.daily_work.status.schemas import ShowTraffic
 from medmost.store.controls import safety_stops, stages
 from medmost.store.history import activity, incidents
 from support.console.server import CONFIG, Client, ConsoleEnv, app_of, console_env, policy

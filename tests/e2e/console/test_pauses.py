@@ -8,9 +8,9 @@ from pathlib import Path
 import pytest
 
 from medmost.domain.errors import Fatal
-from medmost.features.stages import pause_store
-from medmost.features.stages.pause_store import Pause
-from medmost.features.stages.pauses_service import end_expired_pauses
+from medmost.features.rollout.stages import pause_store
+from medmost.features.rollout.stages.pause_store import Pause
+from medmost.features.rollout.stages.pauses_service import end_expired_pauses
 from medmost.store.controls import stages as kind_stages
 from support.console.server import ConsoleEnv, console_env
 

@@ -10,9 +10,9 @@ import aiohttp
 import pytest
 from msgspec.structs import fields
 
-from medmost.features.checks.cli import print_findings
-from medmost.features.checks.schemas import CheckFinding
-from medmost.features.notifications.state import Event
+from medmost.features.daily_work.notifications.state import Event
+from medmost.features.setup.checks.cli import print_findings
+from medmost.features.setup.checks.schemas import CheckFinding
 from medmost_stand.world import build_world
 from medmost_stand.world.few_faults import remove_most_faults
 from support.console.server import console_env

@@ -11,8 +11,8 @@ from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 from medmost.domain.read_purposes import WEBHOOK
-from medmost.features.citizen import reports_service
-from medmost.features.notifications.state import Event
+from medmost.features.citizens.citizen import reports_service
+from medmost.features.daily_work.notifications.state import Event
 from medmost.i18n.journal_entries import record_history
 from medmost.store.channels.citizen_reports import Topic
 from medmost.sync.inbound.ingest import ingest_mapped

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 import pytest_asyncio
 
-from medmost.features.assignments.service import ASSIGNMENT_SECONDS
+from medmost.features.records.assignments.service import ASSIGNMENT_SECONDS
 from medmost.sync.engine.housekeeping import run_housekeeping
 from support.console.server import ConsoleEnv, console_env, policy
 from support.leadership import PermanentLeadership

@@ -14,10 +14,10 @@ from asn1crypto import cms
 
 from medmost.domain.limits import MAX_SIGNATURE_BYTES
 from medmost.domain.states import DocumentState
-from medmost.features.documents import signing_queue
-from medmost.features.documents.dry_run import SETTING_PREFIX
-from medmost.features.documents.schemas import CheckDocuments
-from medmost.features.documents.service import check_documents
+from medmost.features.federal.documents import signing_queue
+from medmost.features.federal.documents.dry_run import SETTING_PREFIX
+from medmost.features.federal.documents.schemas import CheckDocuments
+from medmost.features.federal.documents.service import check_documents
 from medmost.store.channels import documents
 from medmost.store.controls import stages
 from medmost.store.settings import set_setting

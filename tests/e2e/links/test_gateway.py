@@ -16,7 +16,7 @@ from support.fakes.oidc_provider import SECRET, Person, openid_provider
 pytestmark = pytest.mark.slow
 PROOF = {"idp": "esia"}
 FREQUENT_SECRET_CHECKS = prefork.setup(
-    "from medmost.features.keys import secret_reload; secret_reload.CHECK_INTERVAL_SECONDS = 1"
+    "from medmost.features.administration.keys import secret_reload; secret_reload.CHECK_INTERVAL_SECONDS = 1"
 )
 
 

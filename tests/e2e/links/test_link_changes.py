@@ -17,8 +17,8 @@ import pytest
 from medmost.dispatch import operate
 from medmost.domain.errors import Refused
 from medmost.domain.record import BOTH, Side
-from medmost.features.citizen.service import CitizenService
-from medmost.features.citizen.sessions import CitizenSession
+from medmost.features.citizens.citizen.service import CitizenService
+from medmost.features.citizens.citizen.sessions import CitizenSession
 from medmost.store.history import journal
 from medmost.systems.gosuslugi.login import EsiaAccount
 from medmost.systems.gosuslugi.policy_holders import EsiaPolicyHolder, Policy

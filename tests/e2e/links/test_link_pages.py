@@ -8,8 +8,8 @@ from typing import Any
 
 import pytest
 
-from medmost.features.links import api as links_api
-from medmost.features.links.create import LinkRequest, open_link
+from medmost.features.citizens.links import api as links_api
+from medmost.features.citizens.links.create import LinkRequest, open_link
 from support.console.server import ConsoleEnv, console_env, policy
 
 COUNT = 120

@@ -5,7 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 from typing import Any
 
-from medmost.features.links.bulk_import_service import link_waiting
+from medmost.features.citizens.links.bulk_import_service import link_waiting
 from support.console.server import ConsoleEnv, console_env
 
 KNOWN = "7756410834123459"

@@ -16,8 +16,8 @@ import pytest
 from medmost.bootstrap import open_app
 from medmost.config import load_config
 from medmost.domain.errors import Fatal
-from medmost.features.acceptance.catalog import registry
-from medmost.features.acceptance.runner import accept
+from medmost.features.setup.acceptance.catalog import registry
+from medmost.features.setup.acceptance.runner import accept
 from medmost.mapping import load_mappings
 from medmost.store.backends.sqlite import SqliteDatabase
 from support.e2e.processes import (
@@ -164,7 +164,7 @@ def migrated_database(path: Path) -> SqliteDatabase:
 
 async def test_each_fault_fails_its_requirement(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """Inject one fault at a time, for the duration of an acceptance run."""
-    monkeypatch.setattr("medmost.features.acceptance.sandbox.SqliteDatabase", migrated_database)
+    monkeypatch.setattr("medmost.features.setup.acceptance.sandbox.SqliteDatabase", migrated_database)
     async with simulator_process(tmp_path, people=10, seed=5) as systems:
         config = load_config(systems.folder, {**os.environ, **systems.environ})
         before = await live_records(systems)

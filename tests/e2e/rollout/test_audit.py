@@ -14,10 +14,10 @@ import pytest
 
 from medmost.domain.errors import Transient
 from medmost.domain.record import Observation
-from medmost.features.audit import compare
-from medmost.features.audit.compare import audit
-from medmost.features.audit.repair import RepairSummary, plan, repair
-from medmost.features.audit.schemas import AuditReport
+from medmost.features.reconciliation.audit import compare
+from medmost.features.reconciliation.audit.compare import audit
+from medmost.features.reconciliation.audit.repair import RepairSummary, plan, repair
+from medmost.features.reconciliation.audit.schemas import AuditReport
 from medmost.sync.engine.engine import PollInterval
 from support.memory.app import MemoryEnv, memory_env
 from support.memory.silent_edits import edit_without_version

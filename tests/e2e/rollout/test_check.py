@@ -13,11 +13,11 @@ import pytest
 from contract.system_harness import SystemHarness, running
 from medmost.domain.errors import Fatal, Transient
 from medmost.domain.record import Side
-from medmost.features.checks import connectivity
-from medmost.features.checks.cli import print_findings
-from medmost.features.checks.connectivity import ERROR_FINDINGS, check
-from medmost.features.checks.findings import ADVICE, CheckReport
-from medmost.features.checks.schemas import CheckedSystems, CheckFinding
+from medmost.features.setup.checks import connectivity
+from medmost.features.setup.checks.cli import print_findings
+from medmost.features.setup.checks.connectivity import ERROR_FINDINGS, check
+from medmost.features.setup.checks.findings import ADVICE, CheckReport
+from medmost.features.setup.checks.schemas import CheckedSystems, CheckFinding
 from medmost.mapping import load_mappings
 from medmost.systems.contract import Health
 from medmost.systems.error_mapping import rate_limit_error

@@ -19,10 +19,10 @@ import pytest
 from medmost.dispatch import operate
 from medmost.domain.errors import Fatal
 from medmost.domain.record import Side
-from medmost.features.audit import sliced
-from medmost.features.audit.schemas import AuditResult
-from medmost.features.double_entry import review
-from medmost.features.migration.cli import print_audit
+from medmost.features.reconciliation.audit import sliced
+from medmost.features.reconciliation.audit.schemas import AuditResult
+from medmost.features.reconciliation.migration.cli import print_audit
+from medmost.features.rollout.double_entry import review
 from medmost.store.controls import comparisons
 from medmost.terminal.output import out
 from support.console.server import app_of

@@ -11,8 +11,8 @@ from zoneinfo import ZoneInfo
 import pytest
 
 from medmost.domain.record import Side
-from medmost.features.migration.dry_run import Plan, mask_value, plan_migration
-from medmost.features.migration.report import write_plan
+from medmost.features.reconciliation.migration.dry_run import Plan, mask_value, plan_migration
+from medmost.features.reconciliation.migration.report import write_plan
 from medmost.systems.error_mapping import lost_response_error, rate_limit_error
 from support.e2e.migration_kills import SHORT_LEASE, migrate
 from support.e2e.processes import Systems, command, medmost, simulator_process

@@ -18,9 +18,9 @@ from tools.ports import free_port
 
 from medmost.config import write_defaults
 from medmost.domain.errors import MedmostError
-from medmost.features.registration.config_editor import Installation
-from medmost.features.registration.registration import register
-from medmost.features.registration.service import RegistrationStatus, apply_answers, registration_status
+from medmost.features.setup.registration.config_editor import Installation
+from medmost.features.setup.registration.registration import register
+from medmost.features.setup.registration.service import RegistrationStatus, apply_answers, registration_status
 from stand.harness import RunningSimulator as InProcess
 from stand.harness import running_simulator
 from support.e2e import prefork

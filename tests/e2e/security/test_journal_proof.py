@@ -15,8 +15,8 @@ from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 
 from medmost.config.settings import JournalSettings
-from medmost.features.journal import anchoring
-from medmost.features.notifications.state import Event
+from medmost.features.administration.journal import anchoring
+from medmost.features.daily_work.notifications.state import Event
 from medmost.server.job_runner import Job, run_job
 from support.console.server import console_env
 from support.e2e.processes import CommandResult, command, link_all_citizens, medmost, simulator_process, until

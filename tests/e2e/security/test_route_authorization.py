@@ -17,8 +17,8 @@ from litestar import Litestar
 
 from medmost.auth.roles import Role
 from medmost.domain.record import Side
-from medmost.features.documents.remd import callbacks
-from medmost.features.exports import views as exports
+from medmost.features.administration.exports import views as exports
+from medmost.features.federal.documents.remd import callbacks
 from medmost.store.controls import comparisons, trials
 from medmost.store.controls.comparisons import EntryComparison
 from medmost.store.controls.trials import Proposal

@@ -21,7 +21,12 @@ from medmost.config import load_config
 from medmost.config.settings import SecretSettings
 from medmost.domain.errors import Fatal
 from medmost.domain.record import Side
-from medmost.features.keys.secret_reload import DAY, SecretReloader, check_secrets, notify_of_old_secrets
+from medmost.features.administration.keys.secret_reload import (
+    DAY,
+    SecretReloader,
+    check_secrets,
+    notify_of_old_secrets,
+)
 from medmost.store.backends.postgresql_connection import ServerConnection
 from medmost.sync.inbound.webhooks import SECRET_GRACE_SECONDS, Receiver
 from support.console.server import ConsoleEnv, console_env

@@ -10,7 +10,7 @@ from pathlib import Path
 import aiohttp
 import pytest
 
-from medmost.features.notifications.state import Event
+from medmost.features.daily_work.notifications.state import Event
 from support.console.server import Client, ConsoleEnv, console_env
 from support.console.users import PASSWORD
 

@@ -9,7 +9,7 @@ import pytest
 from lxml import etree
 
 from medmost.domain.record import Side
-from medmost.features.insurance.checker import PolicyChecker
+from medmost.features.federal.insurance.checker import PolicyChecker
 from medmost.store.channels.policy_checks import DAY
 from support.console.server import console_env, policy
 from support.e2e import prefork
@@ -28,7 +28,7 @@ pytestmark = pytest.mark.slow
 ADDRESS = "/api/t-foms/integration/ws/wsdl/mpiPersonInfoServiceWs"
 TYPES = "http://ffoms.ru/types"
 FREQUENT_CHECKS = prefork.setup(
-    "from medmost.features.insurance import checker; checker.IDLE_POLL_SECONDS = 1"
+    "from medmost.features.federal.insurance import checker; checker.IDLE_POLL_SECONDS = 1"
 )
 
 

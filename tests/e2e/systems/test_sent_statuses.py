@@ -8,8 +8,8 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from medmost.features.pairs.cli import print_pair
-from medmost.features.pairs.schemas import Card
+from medmost.features.records.pairs.cli import print_pair
+from medmost.features.records.pairs.schemas import Card
 from support.console.server import console_env
 
 

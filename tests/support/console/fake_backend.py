@@ -8,8 +8,8 @@ from typing import Any
 from medmost.auth.sessions import Auth
 from medmost.domain.kinds import BUILTIN_KINDS
 from medmost.domain.record import Side
-from medmost.features.clinics.schemas import ListClinicActivity
-from medmost.features.status.schemas import ShowStatus, Status
+from medmost.features.daily_work.clinics.schemas import ListClinicActivity
+from medmost.features.daily_work.status.schemas import ShowStatus, Status
 from medmost.metrics import Metrics
 from medmost.operations.base import Attention
 from medmost.web.ports import ConsolePorts

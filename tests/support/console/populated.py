@@ -6,7 +6,7 @@ from datetime import UTC, datetime
 
 from medmost.domain.record import Side
 from medmost.domain.states import PairState
-from medmost.features.notifications.state import Event
+from medmost.features.daily_work.notifications.state import Event
 from medmost.store.channels import citizen_reports
 from medmost.store.controls import comparisons, drift, mapping_versions, safety_stops, trials
 from medmost.store.controls.comparisons import EntryComparison

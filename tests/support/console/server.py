@@ -33,11 +33,11 @@ from medmost.config.settings import (
 from medmost.console.app import make_console
 from medmost.dispatch import operate
 from medmost.domain.record import Side
-from medmost.features.documents.cda.editions import load_editions
-from medmost.features.documents.dictionaries.loader import DictionaryCache, InPersonCodes
-from medmost.features.documents.dictionaries.own_codes import OwnCodes
-from medmost.features.documents.drafts import DraftBuilder
-from medmost.features.notifications.forwarding import create_notifier
+from medmost.features.daily_work.notifications.forwarding import create_notifier
+from medmost.features.federal.documents.cda.editions import load_editions
+from medmost.features.federal.documents.dictionaries.loader import DictionaryCache, InPersonCodes
+from medmost.features.federal.documents.dictionaries.own_codes import OwnCodes
+from medmost.features.federal.documents.drafts import DraftBuilder
 from medmost.metrics import Metrics
 from medmost.server.http import serve
 from medmost.server.run import console_ports

@@ -10,16 +10,16 @@ from weakref import WeakKeyDictionary
 
 from medmost.domain.record import Side
 from medmost.domain.states import DocumentState
-from medmost.features.documents import signing_queue
-from medmost.features.documents.cda.editions import BUILTIN_EDITIONS_DIR, load_editions
-from medmost.features.documents.channel import RemdChannel
-from medmost.features.documents.dictionaries.loader import import_dictionary
-from medmost.features.documents.dictionaries.model import Dictionary
-from medmost.features.documents.dictionaries.own_codes import OwnCodes
-from medmost.features.documents.drafts import DraftBuilder
-from medmost.features.documents.remd.callbacks import apply_result
-from medmost.features.documents.remd.client import RemdClient
-from medmost.features.documents.remd.registration import Registration
+from medmost.features.federal.documents import signing_queue
+from medmost.features.federal.documents.cda.editions import BUILTIN_EDITIONS_DIR, load_editions
+from medmost.features.federal.documents.channel import RemdChannel
+from medmost.features.federal.documents.dictionaries.loader import import_dictionary
+from medmost.features.federal.documents.dictionaries.model import Dictionary
+from medmost.features.federal.documents.dictionaries.own_codes import OwnCodes
+from medmost.features.federal.documents.drafts import DraftBuilder
+from medmost.features.federal.documents.remd.callbacks import apply_result
+from medmost.features.federal.documents.remd.client import RemdClient
+from medmost.features.federal.documents.remd.registration import Registration
 from medmost.store.channels import documents
 from medmost.store.channels.documents import StoredDocument
 from medmost.store.records import deliveries

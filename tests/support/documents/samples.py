@@ -10,18 +10,18 @@ from tempfile import TemporaryDirectory
 from typing import Any
 
 from medmost.domain.record import Side
-from medmost.features.documents.cda.coder import ClinicCodes
-from medmost.features.documents.cda.editions import Edition, edition_of, load_editions
-from medmost.features.documents.cda.render import RenderedDocument, render
-from medmost.features.documents.cda.template_data import (
+from medmost.features.federal.documents.cda.coder import ClinicCodes
+from medmost.features.federal.documents.cda.editions import Edition, edition_of, load_editions
+from medmost.features.federal.documents.cda.render import RenderedDocument, render
+from medmost.features.federal.documents.cda.template_data import (
     DocumentNumber,
     PolicyHolder,
     document_data,
     document_titles,
     parent_oid,
 )
-from medmost.features.documents.dictionaries.model import Dictionary
-from medmost.features.documents.dictionaries.readers import read_dictionaries
+from medmost.features.federal.documents.dictionaries.model import Dictionary
+from medmost.features.federal.documents.dictionaries.readers import read_dictionaries
 from medmost.mapping import load_mappings
 from medmost_stand.official import write_dictionaries
 

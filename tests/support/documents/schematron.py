@@ -8,8 +8,8 @@ from functools import cache
 import pytest
 from lxml import etree
 
-from medmost.features.documents.dictionaries.model import Dictionary
-from medmost.features.documents.dictionaries.readers import read_dictionaries
+from medmost.features.federal.documents.dictionaries.model import Dictionary
+from medmost.features.federal.documents.dictionaries.readers import read_dictionaries
 from medmost_stand.gosuslugi.remd.official_rules import OfficialRules
 from support.paths import SHARED
 

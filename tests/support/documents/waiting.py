@@ -6,7 +6,7 @@ from typing import Any
 
 from medmost.domain.record import Side
 from medmost.domain.states import DocumentState
-from medmost.features.documents.dictionaries.loader import import_dictionary
+from medmost.features.federal.documents.dictionaries.loader import import_dictionary
 from medmost.store.channels import documents
 from medmost.store.channels.documents import DocumentContents, StoredDocument
 from medmost.store.records import links, pairs

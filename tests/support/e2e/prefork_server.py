@@ -93,7 +93,7 @@ def _rehearse_startup() -> None:
     from medmost.cli.lazy_commands import prune_commands
     from medmost.cli.main import app
     from medmost.config import load_config
-    from medmost.features.documents.cda.editions import load_editions
+    from medmost.features.federal.documents.cda.editions import load_editions
     from medmost.store.schema.upgrade import upgrade
     from medmost_stand.main import settings_of
     from medmost_stand.simulator import Simulator

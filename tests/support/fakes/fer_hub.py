@@ -23,15 +23,15 @@ from lxml import etree
 from medmost.auth.throttle import AttemptThrottle
 from medmost.domain.record import Observation, Side
 from medmost.domain.values.moscow_time import MOSCOW
-from medmost.features.booking.book import BookingHandler
-from medmost.features.booking.channel import FerChannel
-from medmost.features.booking.codes import load_codes
-from medmost.features.booking.directory import Directory
-from medmost.features.booking.endpoint import FerEndpoint
-from medmost.features.booking.local_visits import LocalRecords
-from medmost.features.booking.places import Places
-from medmost.features.booking.posts import load_posts
-from medmost.features.booking.protocol import ResponseRenderer
+from medmost.features.federal.booking.book import BookingHandler
+from medmost.features.federal.booking.channel import FerChannel
+from medmost.features.federal.booking.codes import load_codes
+from medmost.features.federal.booking.directory import Directory
+from medmost.features.federal.booking.endpoint import FerEndpoint
+from medmost.features.federal.booking.local_visits import LocalRecords
+from medmost.features.federal.booking.places import Places
+from medmost.features.federal.booking.posts import load_posts
+from medmost.features.federal.booking.protocol import ResponseRenderer
 from medmost.metrics import Metrics
 from medmost.systems.channels import ChannelRouter
 from medmost.systems.settings import FerSettings

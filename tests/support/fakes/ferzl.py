@@ -7,7 +7,7 @@ from typing import Any
 from lxml import etree
 
 from medmost.domain.insurance import RegisteredPerson, RegisteredPolicy
-from medmost.features.insurance.client import DeferredResponse
+from medmost.features.federal.insurance.client import DeferredResponse
 from support.paths import SHARED
 
 FOLDER = SHARED / "schemas" / "ferzl" / "xsd"

@@ -12,9 +12,9 @@ from tempfile import TemporaryDirectory
 
 from lxml import etree
 
-from medmost.features.documents.cda import parse
-from medmost.features.documents.remd.callbacks import RemdEndpoint
-from medmost.features.documents.remd.client import RemdClient, load_error_actions
+from medmost.features.federal.documents.cda import parse
+from medmost.features.federal.documents.remd.callbacks import RemdEndpoint
+from medmost.features.federal.documents.remd.client import RemdClient, load_error_actions
 from medmost.systems.http.transport import HttpRequest, HttpResponse, NoResponse
 from medmost.systems.settings import RemdSettings
 from medmost.systems.signing.signer import Signer, make_signer

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from copy import deepcopy
 
-from medmost.features.tasks import grouping
+from medmost.features.daily_work.tasks import grouping
 from support.memory.drift import held_fields
 from support.memory.unannounced_clinic import DAY, sample, stops
 

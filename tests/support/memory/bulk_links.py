@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from medmost.domain.record import Side
-from medmost.features.links import bulk_import_service
-from medmost.features.links.schemas import ImportLinks
+from medmost.features.citizens.links import bulk_import_service
+from medmost.features.citizens.links.schemas import ImportLinks
 from support.memory.clinic import ANNA, FIRST, SECOND, VERA, Clinic
 from support.memory.patients import document
 

@@ -9,10 +9,10 @@ from typing import Any
 
 from medmost.config.settings import LegalSettings, RetentionSettings
 from medmost.domain.record import Side
-from medmost.features.citizen.service import CitizenService
-from medmost.features.citizen.sessions import CitizenSession
-from medmost.features.links.consent_terms import Terms
-from medmost.features.status.collect import status
+from medmost.features.citizens.citizen.service import CitizenService
+from medmost.features.citizens.citizen.sessions import CitizenSession
+from medmost.features.citizens.links.consent_terms import Terms
+from medmost.features.daily_work.status.collect import status
 from medmost.systems.gosuslugi.login import EsiaAccount
 from medmost.systems.gosuslugi.policy_holders import EsiaPolicyHolder, Policy
 from medmost.systems.settings import FerzlSettings

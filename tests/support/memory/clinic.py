@@ -7,13 +7,13 @@ from types import SimpleNamespace
 from typing import Any
 
 from medmost.domain.record import Side
-from medmost.features.citizen import export
-from medmost.features.citizen.policies import PolicyChoice, choices_of
-from medmost.features.links.create import LinkRequest, open_link
-from medmost.features.links.schemas import ConfirmLink
-from medmost.features.links.service import confirm_link
-from medmost.features.pairs.release_service import release_pair
-from medmost.features.pairs.schemas import ReleasePair
+from medmost.features.citizens.citizen import export
+from medmost.features.citizens.citizen.policies import PolicyChoice, choices_of
+from medmost.features.citizens.links.create import LinkRequest, open_link
+from medmost.features.citizens.links.schemas import ConfirmLink
+from medmost.features.citizens.links.service import confirm_link
+from medmost.features.records.pairs.release_service import release_pair
+from medmost.features.records.pairs.schemas import ReleasePair
 from medmost.store import erasure
 from medmost.store.controls import stages
 from medmost.store.records import links, pairs

@@ -6,8 +6,8 @@ from functools import partial
 from typing import Any
 
 from medmost.domain.record import Side
-from medmost.features.conflicts.schemas import ResolveConflict
-from medmost.features.conflicts.service import decide
+from medmost.features.records.conflicts.schemas import ResolveConflict
+from medmost.features.records.conflicts.service import decide
 from support.console.conflicts import listed_conflicts
 from support.memory.app import MemoryEnv
 

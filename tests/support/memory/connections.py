@@ -9,8 +9,8 @@ from pathlib import Path
 from typing import Any
 
 from medmost.domain.record import BOTH, Side
-from medmost.features.clinics.connection_service import connect_clinics, disconnect_clinics
-from medmost.features.clinics.schemas import ConnectClinics, ConnectionChange, DisconnectClinics
+from medmost.features.daily_work.clinics.connection_service import connect_clinics, disconnect_clinics
+from medmost.features.daily_work.clinics.schemas import ConnectClinics, ConnectionChange, DisconnectClinics
 from support.console.server import app_of
 from support.memory.app import ManualClock, MemoryEnv, memory_env
 from support.memory.clinic import ANNA, FIRST, Clinic

@@ -9,10 +9,10 @@ from typing import Any
 
 from medmost.config.settings import GateSettings
 from medmost.domain.record import Side
-from medmost.features.double_entry import review
-from medmost.features.stages import gate, transitions
-from medmost.features.stages.monitor import TrialMonitor
-from medmost.features.stages.schemas import Gate as ShownGate
+from medmost.features.rollout.double_entry import review
+from medmost.features.rollout.stages import gate, transitions
+from medmost.features.rollout.stages.monitor import TrialMonitor
+from medmost.features.rollout.stages.schemas import Gate as ShownGate
 from medmost.store.clock import StoreClock
 from medmost.store.controls import comparisons
 from medmost.store.controls.comparisons import EntryComparison

@@ -10,8 +10,8 @@ from typing import Any
 
 from contract.system_harness import MemoryVault
 from medmost.domain.record import Fields, Observation, Reading, Side
-from medmost.features.documents.dictionaries.fhir_state import FhirState
-from medmost.features.documents.dictionaries.loader import DictionaryCache
+from medmost.features.federal.documents.dictionaries.fhir_state import FhirState
+from medmost.features.federal.documents.dictionaries.loader import DictionaryCache
 from medmost.mapping.load import KindFolders, load_mappings
 from medmost.systems.adapter.definition.language import SystemFile
 from medmost.systems.adapter.definition.load import shipped

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from medmost.domain.read_purposes import REPAIR
 from medmost.domain.record import Side
-from medmost.features.audit.compare import audit
+from medmost.features.reconciliation.audit.compare import audit
 from medmost.sync.inbound.ingest import ingest_mapped
 from medmost.sync.rereads.patient_links import close_link
 from support.stored_links import all_links

@@ -10,8 +10,8 @@ import pytest
 
 from medmost.dispatch import run
 from medmost.domain.errors import Transient
-from medmost.features.citizen.schemas import DecideReport
-from medmost.features.tasks.schemas import RefGroup, ShowLetter, ShowTask, WriteLetter
+from medmost.features.citizens.citizen.schemas import DecideReport
+from medmost.features.daily_work.tasks.schemas import RefGroup, ShowLetter, ShowTask, WriteLetter
 from medmost.store.backends.postgresql import PostgresqlDatabase
 from medmost.store.channels import citizen_reports
 from medmost.store.records import pairs

@@ -12,9 +12,9 @@ from typing import Any
 
 from medmost.auth.roles import Role
 from medmost.crypto.cipher import Cipher
-from medmost.features.exports.print_views import SHEETS
-from medmost.features.exports.views import RIGHTS as EXPORTS
-from medmost.features.tasks.evidence import RECORD_LISTS
+from medmost.features.administration.exports.print_views import SHEETS
+from medmost.features.administration.exports.views import RIGHTS as EXPORTS
+from medmost.features.daily_work.tasks.evidence import RECORD_LISTS
 from medmost.store import erasure, reencrypt
 from medmost.store.records import compression, links
 from medmost.store.transaction import Transaction, is_shared

@@ -24,8 +24,8 @@ from medmost.domain.errors import MedmostError
 from medmost.domain.read_purposes import READ
 from medmost.domain.record import BOTH, Doc, Side
 from medmost.domain.wait_reasons import WaitReason
-from medmost.features.conflicts.schemas import ResolveConflict
-from medmost.features.conflicts.service import resolve_conflict
+from medmost.features.records.conflicts.schemas import ResolveConflict
+from medmost.features.records.conflicts.service import resolve_conflict
 from medmost.mapping import load_mappings
 from medmost.queue.embedded import Wakeup
 from medmost.store.backends.sqlite import SqliteDatabase

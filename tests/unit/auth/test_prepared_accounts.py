@@ -13,7 +13,7 @@ from msgspec import structs
 from medmost.auth.oidc import ProviderUser
 from medmost.config.settings import OpenIdSettings
 from medmost.domain.errors import Fatal, Refused
-from medmost.features.users import cli
+from medmost.features.administration.users import cli
 from support.console.server import ConsoleEnv, console_env
 
 CLINIC = "1.2.643.5.1.13.13.12.2.77.1"

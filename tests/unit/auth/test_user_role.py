@@ -9,8 +9,8 @@ import pytest
 from msgspec import structs
 from typer.testing import CliRunner
 
-from medmost.features.users import cli as users
-from medmost.features.users.schemas import AddUser
+from medmost.features.administration.users import cli as users
+from medmost.features.administration.users.schemas import AddUser
 
 
 class Terminal(io.StringIO):

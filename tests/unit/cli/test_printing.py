@@ -5,19 +5,19 @@ from __future__ import annotations
 import pytest
 
 from medmost.domain.errors import Fatal
-from medmost.features.checks.cli import print_findings
-from medmost.features.checks.schemas import CheckedSystems, CheckFinding
-from medmost.features.links.cli import print_links
-from medmost.features.links.schemas import Link
-from medmost.features.mappings import diff_cli
-from medmost.features.mappings.schemas import DriftReport
-from medmost.features.notifications import cli as notices
-from medmost.features.notifications.schemas import Taken
-from medmost.features.safety_stops import cli as safety_stops
-from medmost.features.safety_stops.schemas import SafetyStop
-from medmost.features.status import cli as show
-from medmost.features.status.cli import print_status, print_synced
-from medmost.features.status.schemas import KindStatus, Status, SyncResult
+from medmost.features.citizens.links.cli import print_links
+from medmost.features.citizens.links.schemas import Link
+from medmost.features.daily_work.notifications import cli as notices
+from medmost.features.daily_work.notifications.schemas import Taken
+from medmost.features.daily_work.safety_stops import cli as safety_stops
+from medmost.features.daily_work.safety_stops.schemas import SafetyStop
+from medmost.features.daily_work.status import cli as show
+from medmost.features.daily_work.status.cli import print_status, print_synced
+from medmost.features.daily_work.status.schemas import KindStatus, Status, SyncResult
+from medmost.features.rollout.mappings import diff_cli
+from medmost.features.rollout.mappings.schemas import DriftReport
+from medmost.features.setup.checks.cli import print_findings
+from medmost.features.setup.checks.schemas import CheckedSystems, CheckFinding
 from medmost.terminal.output import print_error
 from support.responses import response
 

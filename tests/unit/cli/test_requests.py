@@ -9,7 +9,7 @@ import pytest
 
 from medmost.dispatch import OPERATIONS, REQUESTS
 from medmost.domain.errors import Fatal
-from medmost.features.conflicts.schemas import ResolveConflict
+from medmost.features.records.conflicts.schemas import ResolveConflict
 from medmost.handlers import _handler_of
 from medmost.operations.base import Request, WriteOperation, decode
 from medmost.operations.rights import Right

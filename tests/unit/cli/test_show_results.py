@@ -9,16 +9,16 @@ import msgspec
 import pytest
 import typer
 
-from medmost.features.checks.cli import print_findings
-from medmost.features.checks.schemas import CheckedSystems, CheckFinding
-from medmost.features.pairs.cli import print_review_list
-from medmost.features.pairs.schemas import InvalidField, PairSummary
-from medmost.features.safety_stops.cli import print_safety_stops
-from medmost.features.safety_stops.schemas import SafetyStop
-from medmost.features.stages.cli import print_stage_change
-from medmost.features.status import cli as show
-from medmost.features.status.cli import print_status
-from medmost.features.status.schemas import KindStatus, Status, SystemStatus
+from medmost.features.daily_work.safety_stops.cli import print_safety_stops
+from medmost.features.daily_work.safety_stops.schemas import SafetyStop
+from medmost.features.daily_work.status import cli as show
+from medmost.features.daily_work.status.cli import print_status
+from medmost.features.daily_work.status.schemas import KindStatus, Status, SystemStatus
+from medmost.features.records.pairs.cli import print_review_list
+from medmost.features.records.pairs.schemas import InvalidField, PairSummary
+from medmost.features.rollout.stages.cli import print_stage_change
+from medmost.features.setup.checks.cli import print_findings
+from medmost.features.setup.checks.schemas import CheckedSystems, CheckFinding
 from medmost.terminal import output, results
 from medmost.terminal.execute import finish
 from medmost.terminal.responses import typed

@@ -21,8 +21,8 @@ SLOW_IMPORTS = (
     "yaml",
     "medmost.app",
     "medmost.mapping",
-    "medmost.features.notifications.notifier",
-    "medmost.features.links.cli",
+    "medmost.features.daily_work.notifications.notifier",
+    "medmost.features.citizens.links.cli",
 )
 
 
@@ -35,7 +35,7 @@ def test_command_list_imports_no_heavy_modules() -> None:
 def test_operations_do_not_compile_the_patterns_of_consent_periods() -> None:
     code = "import sys, medmost.bootstrap, medmost.dispatch; print(*sys.modules)"
     result = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True)
-    assert "medmost.features.links.row_dates" in result.stdout.split()
+    assert "medmost.features.citizens.links.row_dates" in result.stdout.split()
     assert "medmost.domain.consent_periods" not in result.stdout.split()
 
 

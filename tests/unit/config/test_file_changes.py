@@ -15,7 +15,7 @@ from medmost.cli.quick_status import quick_status
 from medmost.config import Config, load_config
 from medmost.config.file_changes import changed_files, load_with_digests
 from medmost.domain.errors import Fatal
-from medmost.features.stages.schemas import ShowStages
+from medmost.features.rollout.stages.schemas import ShowStages
 from medmost.server.control_socket import serve_control
 from medmost.terminal.execute import perform
 from support.config_files import ENVIRON, write_config

@@ -12,7 +12,7 @@ from medmost.config import Config, write_defaults
 from medmost.config.system_files import kind_folders, systems_in, validate_definitions
 from medmost.domain.errors import Fatal
 from medmost.domain.record import Side
-from medmost.features.checks.service import unsupported_guarantees
+from medmost.features.setup.checks.service import unsupported_guarantees
 from medmost.mapping import load_mappings
 from medmost.sync.engine.live_settings import RELEASED, record_layout_fingerprint, system_fingerprints
 from medmost.systems.adapter.definition.load import SHIPPED, shipped

@@ -16,7 +16,7 @@ from medmost.domain.kinds import Field, Kind, Owner, Style
 from medmost.domain.merge import WHOLE_RECORD, MergeResult, PlannedWrite, merge, update_baselines
 from medmost.domain.record import BOTH, Pair, PendingDecision, Problem, Sent, Side, SideState, packed
 from medmost.domain.states import Hold
-from medmost.features.conflicts.service import _decide_presence
+from medmost.features.records.conflicts.service import _decide_presence
 from medmost.store.records.pairs import PairRow
 
 NOON = datetime(2026, 11, 23, 12, tzinfo=UTC)

@@ -11,7 +11,7 @@ from xlsxwriter import Workbook
 
 from medmost.cli.main import main
 from medmost.domain.errors import Fatal
-from medmost.features.documents.dictionaries.readers import read_dictionaries
+from medmost.features.federal.documents.dictionaries.readers import read_dictionaries
 from medmost.mapping import load_mappings
 from medmost.mapping.crosswalk import read_crosswalk
 

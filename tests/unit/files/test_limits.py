@@ -13,7 +13,7 @@ import xlsxwriter
 
 from medmost.domain import limits
 from medmost.domain.limits import MAX_TABLE_BYTES, MAX_TABLE_ROWS, MB
-from medmost.features.links.consent_file import read_consents
+from medmost.features.citizens.links.consent_file import read_consents
 from support.capped import read_capped
 
 Writer = Callable[[Path], object]

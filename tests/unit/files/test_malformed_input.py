@@ -32,9 +32,9 @@ from standardwebhooks import Webhook
 
 from medmost.domain.errors import MedmostError
 from medmost.domain.record import BOTH, Side
-from medmost.features.documents.dictionaries.readers import read_dictionaries
-from medmost.features.links.consent_file import read_consents
-from medmost.features.links.row_validation import read_row
+from medmost.features.citizens.links.consent_file import read_consents
+from medmost.features.citizens.links.row_validation import read_row
+from medmost.features.federal.documents.dictionaries.readers import read_dictionaries
 from medmost.mapping import load_mappings
 from medmost.store.history import journal
 from medmost.store.schema import upgrade

@@ -12,7 +12,7 @@ import pytest
 from xlsxwriter import Workbook
 
 from medmost.domain.errors import Fatal
-from medmost.features.links.consent_file import read_consents
+from medmost.features.citizens.links.consent_file import read_consents
 
 HEADER = ["oid", "policy_number", "consent", "birth_date"]
 ROWS = [

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from datetime import UTC, datetime
 
-from medmost.features.notifications.state import Event
-from medmost.features.notifications.texts import render_notification
-from medmost.features.status.presenters import build_overview
+from medmost.features.daily_work.notifications.state import Event
+from medmost.features.daily_work.notifications.texts import render_notification
+from medmost.features.daily_work.status.presenters import build_overview
 from medmost.i18n.names import kind_name
 from medmost.translation import Message
 from support.status import status_with

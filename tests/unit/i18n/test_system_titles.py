@@ -10,12 +10,12 @@ from babel.messages.pofile import read_po
 from tools.translations import CATALOGS
 
 from medmost.domain.record import SYSTEM_NAMES, Side
-from medmost.features.audit.report_text import LABELS
-from medmost.features.checks.findings import FindingsBuilder
-from medmost.features.citizen.consent import document
-from medmost.features.mappings.diff_text import describe_outcome
-from medmost.features.mappings.tables import markdown
-from medmost.features.migration import report
+from medmost.features.citizens.citizen.consent import document
+from medmost.features.reconciliation.audit.report_text import LABELS
+from medmost.features.reconciliation.migration import report
+from medmost.features.rollout.mappings.diff_text import describe_outcome
+from medmost.features.rollout.mappings.tables import markdown
+from medmost.features.setup.checks.findings import FindingsBuilder
 from medmost.i18n.labels import CitizenLabel, Label
 from medmost.i18n.names import system_name
 from medmost.i18n.system_titles import apply_system_titles, set_system_titles

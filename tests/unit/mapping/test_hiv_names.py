@@ -7,7 +7,7 @@ import re
 import pytest
 
 from medmost.domain.record import Side
-from medmost.features.documents.dictionaries.readers import read_dictionaries
+from medmost.features.federal.documents.dictionaries.readers import read_dictionaries
 from medmost.mapping.hiv_names import HIV_CODES, names_hiv
 from medmost.mapping.load import with_in_person_services
 from medmost.mapping.restrictions import ASSIGNING_DICTIONARIES, CodeList, assigned_codes

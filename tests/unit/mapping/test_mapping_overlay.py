@@ -12,7 +12,7 @@ import pytest
 from medmost.config.settings import known_kinds
 from medmost.domain.errors import Fatal
 from medmost.domain.record import Side
-from medmost.features.mappings.missing_required import unfilled
+from medmost.features.rollout.mappings.missing_required import unfilled
 from medmost.mapping import load_mappings
 from medmost.mapping.load import BUILTIN_DIR, try_mappings
 from support.mapping_files import load_mapping

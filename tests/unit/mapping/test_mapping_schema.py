@@ -11,7 +11,7 @@ import pytest
 from typer.testing import CliRunner
 
 from medmost.cli.main import app
-from medmost.features.mappings.reference import json_schema, page
+from medmost.features.rollout.mappings.reference import json_schema, page
 from medmost.files.yaml_source import YamlSource
 from medmost.mapping.load import BUILTIN_DIR, kind_files
 from support.paths import ROOT

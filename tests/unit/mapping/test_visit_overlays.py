@@ -6,7 +6,7 @@ import pytest
 
 from medmost.domain.errors import Fatal
 from medmost.domain.record import Side
-from medmost.features.mappings.cli import _mixed_slot
+from medmost.features.rollout.mappings.cli import _mixed_slot
 from medmost.mapping import load_mappings
 from medmost.mapping.later_fields import DOCUMENT_FIELDS, LATER_FIELDS
 from medmost.mapping.version import meaning, widens

@@ -43,4 +43,6 @@ def test_modules_form_no_import_cycle():
     TopologicalSorter(
         {name: graph.find_modules_directly_imported_by(name) for name in graph.modules}
     ).prepare()
-    assert graph.direct_import_exists(importer="medmost.app", imported="medmost.features.documents.drafts")
+    assert graph.direct_import_exists(
+        importer="medmost.app", imported="medmost.features.federal.documents.drafts"
+    )

@@ -20,7 +20,7 @@ from markdown.extensions.toc import slugify_unicode
 
 from medmost.cli.main import app
 from medmost.console import manual
-from medmost.features.notifications.catalog import NOTIFICATIONS
+from medmost.features.daily_work.notifications.catalog import NOTIFICATIONS
 from medmost.web.menu import GROUPS
 from medmost_stand import faults
 from medmost_stand.main import settings_of
@@ -123,11 +123,11 @@ def error_codes() -> set[str]:
     for path in (ROOT / "src").rglob("*.py"):
         codes |= set(CODE.findall(read_text(path)))
     codes |= {f"MM-NTF-{name.upper()}" for name in NOTIFICATIONS}
-    check = read_text(ROOT / "src/medmost/features/checks/connectivity.py")
-    check += read_text(ROOT / "src/medmost/features/checks/clinic_api.py")
-    check += read_text(ROOT / "src/medmost/features/checks/unnoticed_service.py")
-    check += read_text(ROOT / "src/medmost/features/checks/time_zones.py")
-    check += read_text(ROOT / "src/medmost/features/checks/quick_reads.py")
+    check = read_text(ROOT / "src/medmost/features/setup/checks/connectivity.py")
+    check += read_text(ROOT / "src/medmost/features/setup/checks/clinic_api.py")
+    check += read_text(ROOT / "src/medmost/features/setup/checks/unnoticed_service.py")
+    check += read_text(ROOT / "src/medmost/features/setup/checks/time_zones.py")
+    check += read_text(ROOT / "src/medmost/features/setup/checks/quick_reads.py")
     codes |= {f"MM-CHECK-{name}" for name in re.findall(r'findings\.(?:add|add_error)\(\s*"([A-Z]+)"', check)}
     codes |= {f"MM-CHECK-{name}" for name in re.findall(r'"MM-SYS-[A-Z]+": \(\s*"([A-Z]+)"', check)}
     codes |= {f"MM-CHECK-{name}" for name in re.findall(r'code = "([A-Z]+)" if .* else "[A-Z]+"', check)}

@@ -7,8 +7,8 @@ import pytest
 
 from medmost.config.secrets import read_secret
 from medmost.domain.errors import Fatal
-from medmost.features.notifications.rules import NotificationRules
-from medmost.features.notifications.state import Event, NotifierState
+from medmost.features.daily_work.notifications.rules import NotificationRules
+from medmost.features.daily_work.notifications.state import Event, NotifierState
 from medmost.server import recovering
 
 

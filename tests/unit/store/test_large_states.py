@@ -14,7 +14,7 @@ import pytest
 
 from medmost.crypto.cipher import Cipher
 from medmost.domain.record import Side
-from medmost.features.audit.known_state import paired_refs
+from medmost.features.reconciliation.audit.known_state import paired_refs
 from medmost.store.controls import safety_stops
 from medmost.store.records import broker_marks, deliveries, pairs
 from medmost.store.transaction import Transaction

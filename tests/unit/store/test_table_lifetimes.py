@@ -14,8 +14,8 @@ import pytest
 from medmost.dispatch import operate
 from medmost.domain.record import Side
 from medmost.domain.values.moscow_time import MOSCOW
-from medmost.features.documents.dictionaries.fhir_state import FhirState
-from medmost.features.documents.dictionaries.loader import DictionaryCache
+from medmost.features.federal.documents.dictionaries.fhir_state import FhirState
+from medmost.features.federal.documents.dictionaries.loader import DictionaryCache
 from medmost.store import erasure
 from medmost.store.records import links
 from medmost.sync.engine.housekeeping import run_housekeeping

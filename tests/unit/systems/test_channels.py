@@ -9,7 +9,7 @@ import pytest
 
 from medmost.domain.errors import Fatal, Refused
 from medmost.domain.record import BOTH, Side
-from medmost.features.audit.compare import audit
+from medmost.features.reconciliation.audit.compare import audit
 from medmost.store.controls import stages
 from medmost.store.records import deliveries
 from medmost.sync.remapping.channel_changes import reset_channel, verify_channels

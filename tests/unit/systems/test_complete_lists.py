@@ -11,8 +11,8 @@ from multidict import CIMultiDict
 
 from medmost.domain.errors import MedmostError, Transient
 from medmost.domain.record import Side
-from medmost.features.checks import clinic_api
-from medmost.features.checks.findings import FindingsBuilder
+from medmost.features.setup.checks import clinic_api
+from medmost.features.setup.checks.findings import FindingsBuilder
 from medmost.systems.adapter.paging.links import next_link
 from medmost.systems.http.transport import HttpResponse
 from support.fakes.paged_api import START, PagedApi

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from medmost.features.documents.signatures import validate_signature
+from medmost.features.federal.documents.signatures import validate_signature
 from medmost.systems.signing import gcrypt, gost
 from medmost_stand.doctor import sign_gost
 

@@ -16,7 +16,7 @@ from medmost.domain.errors import Fatal, Refused, Transient
 from medmost.domain.merge import merge
 from medmost.domain.record import Observation, Pair, Side, SideState
 from medmost.domain.states import Presence
-from medmost.features.connect.trace import Tracer
+from medmost.features.setup.connect.trace import Tracer
 from medmost.mapping import load_mappings
 from medmost.systems.adapter.definition.load import effective_keys, load_system
 from medmost.systems.adapter.kind_router import KindRouter

@@ -90,7 +90,8 @@ def find_system_strings(source: str) -> list[str]:
         "sync",
         "domain",
         "mapping",
-        *(f"features/{name}" for name in "registration acceptance checks stages double_entry".split()),
+        *(f"features/setup/{name}" for name in ("registration", "acceptance", "checks")),
+        *(f"features/rollout/{name}" for name in ("stages", "double_entry")),
     ],
 )
 def test_engine_contains_no_system_specific_strings(package: str) -> None:

@@ -14,9 +14,9 @@ from typer.testing import CliRunner
 from contract.system_harness import MemoryVault
 from medmost.domain.errors import Fatal, Refused
 from medmost.domain.record import Side
-from medmost.features.connect import cli as system_cli
-from medmost.features.connect.system_probe import SystemProbe
-from medmost.features.connect.trace import Tracer
+from medmost.features.setup.connect import cli as system_cli
+from medmost.features.setup.connect.system_probe import SystemProbe
+from medmost.features.setup.connect.trace import Tracer
 from medmost.mapping.load import KindFolders, load_mappings
 from medmost.sync.stops.environment import verify_rules
 from medmost.systems.adapter.definition.load import load_system

@@ -3,9 +3,9 @@
 import pytest
 
 from medmost.domain.errors import Refused, Transient
-from medmost.features.booking.channel import Hub
-from medmost.features.booking.codes import load_codes
-from medmost.features.documents.remd.client import Search
+from medmost.features.federal.booking.channel import Hub
+from medmost.features.federal.booking.codes import load_codes
+from medmost.features.federal.documents.remd.client import Search
 from medmost.systems.gosuslugi.smev3 import Smev3
 from medmost.systems.http.transport import HttpResponse, NoResponse
 from medmost.systems.settings import Smev3Settings

@@ -18,10 +18,10 @@ from medmost.console.routes import ROUTES
 from medmost.dispatch import OPERATIONS
 from medmost.domain.errors import Fatal, MedmostError, Transient
 from medmost.domain.states import PairState
-from medmost.features.checks import views as systems_page
-from medmost.features.conflicts import views as conflict_pages
-from medmost.features.mappings.choices import RISK_LABELS
-from medmost.features.pairs.schemas import LIST_STATES
+from medmost.features.records.conflicts import views as conflict_pages
+from medmost.features.records.pairs.schemas import LIST_STATES
+from medmost.features.rollout.mappings.choices import RISK_LABELS
+from medmost.features.setup.checks import views as systems_page
 from medmost.i18n import choices
 from medmost.i18n.formatting import MAX_DIFF_CHARS, as_text, compared, subtle_differences
 from medmost.i18n.journal_labels import ACTION_LABELS
@@ -32,7 +32,7 @@ from medmost.web.guards import safe_redirect_target
 from medmost.web.rendering import template_directories
 from medmost.web.responses import status_of
 
-SOURCES = Path(conflict_pages.__file__).parents[2]
+SOURCES = Path(conflict_pages.__file__).parents[3]
 TEMPLATES = [path for directory in template_directories() for path in sorted(directory.glob("*.html"))]
 CELL = st.text(st.characters(codec="utf-8", exclude_categories=("Cs", "Cc")), max_size=20)
 
@@ -142,7 +142,7 @@ def test_api_supports_every_operation_of_the_pages() -> None:
     }
     api_modules = {
         SOURCES / "console/endpoints.py",
-        SOURCES / "features/exports/views.py",
+        SOURCES / "features/administration/exports/views.py",
         *(path for path in modules if path.stem.endswith("api")),
     }
     by_api = set().union(*(modules[name] for name in api_modules))

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from medmost.console import manual
-from medmost.features.tasks.causes import CAUSES
+from medmost.features.daily_work.tasks.causes import CAUSES
 from medmost.i18n.names import Lang
 from medmost.i18n.safety_stops import DRIFTS, REASONS
 

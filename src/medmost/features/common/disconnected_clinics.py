@@ -12,8 +12,8 @@ from weakref import WeakKeyDictionary
 
 from medmost.app import App
 from medmost.domain.states import PairState
-from medmost.features.acceptance.schemas import TEST_CLINIC_PREFIX
 from medmost.features.common.clinic_names import MAX_CLINICS
+from medmost.features.setup.acceptance.schemas import TEST_CLINIC_PREFIX
 from medmost.operations.results import DisconnectedClinics, WaitingRecords
 from medmost.store.controls import clinic_connections
 from medmost.store.controls.clinic_connections import OTHERS, KindConnections

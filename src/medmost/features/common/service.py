@@ -9,7 +9,7 @@ from medmost.domain.errors import Fatal
 from medmost.domain.kinds import Kind
 from medmost.domain.record import BOTH, Fields, Side
 from medmost.domain.values import parse
-from medmost.features.tasks.grouping import with_owned_tasks
+from medmost.features.daily_work.tasks.grouping import with_owned_tasks
 from medmost.i18n.names import kind_name
 from medmost.mapping.compiler import KindMapping
 from medmost.mapping.language import FieldRule

@@ -9,9 +9,9 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from medmost.auth.roles import Right
-from medmost.features.pairs.schemas import NamePairs
-from medmost.features.stages.schemas import SetPause, ShowStages
-from medmost.features.status.schemas import ShowMark
+from medmost.features.daily_work.status.schemas import ShowMark
+from medmost.features.records.pairs.schemas import NamePairs
+from medmost.features.rollout.stages.schemas import SetPause, ShowStages
 from medmost.i18n.formatting import record_label
 from medmost.web.filters import MAX_DIGITS
 from medmost.web.guards import WebRequest, optional_user, page_language

@@ -1,4 +1,4 @@
-"""The effects of other work on the waits, owners and notes of tasks (see `features.tasks.store`)."""
+"""The effects of other work on the waits, owners and notes of tasks (`features.daily_work.tasks.store`)."""
 
 from __future__ import annotations
 

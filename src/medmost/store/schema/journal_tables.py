@@ -72,7 +72,7 @@ signed_checkpoint = Table(
     "signed_checkpoint",
     metadata,
     Column("at", Float, primary_key=True),
-    Column("statement", String, nullable=False),  # canonical JSON of features.journal.checkpoints.Statement
+    Column("statement", String, nullable=False),  # canonical JSON of the journal's checkpoints.Statement
     Column("key", String, nullable=False),  # ID of the signing key
     Column("signature", LargeBinary, nullable=False),
     Column("stamp", LargeBinary, nullable=False),  # RFC 3161 timestamp token, or empty

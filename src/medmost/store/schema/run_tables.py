@@ -1,4 +1,4 @@
-"""Tables for the slices of audits and migrations (see `features.runs.slices`)."""
+"""Tables for the slices of audits and migrations (see `features.reconciliation.runs.slices`)."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ run_slice = Table(
     metadata,
     Column("id", INT64, primary_key=True, autoincrement=True),
     Column("run", INT64, nullable=False),
-    Column("task", String, nullable=False),  # features.runs.slices.store.Task
+    Column("task", String, nullable=False),  # features.reconciliation.runs.slices.store.Task
     Column("kind", String, nullable=False),
     Column("side", String, nullable=False),
     Column("since_ms", BigInteger, nullable=False),  # modification times on the system's clock

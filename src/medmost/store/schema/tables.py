@@ -343,14 +343,14 @@ run = Table(
     metadata,
     Column("id", INT64, primary_key=True, autoincrement=True),
     Column("what", String, nullable=False),  # audit, plan or migration
-    Column("state", String, nullable=False),  # features.runs.store.State
+    Column("state", String, nullable=False),  # features.reconciliation.runs.store.State
     Column("actor", String, nullable=False, default=""),
     Column("wish", String, nullable=False, default="{}"),  # JSON of the request parameters
     Column("asked_at", Float, nullable=False),
     Column("started_at", Float),
     Column("beat_at", Float),  # heartbeat: time of the last progress
     Column("finished_at", Float),
-    Column("progress", String, nullable=False, default="{}"),  # JSON of features.runs.schemas.Progress
+    Column("progress", String, nullable=False, default="{}"),  # JSON of the runs feature's Progress
     # JSON with numbers and codes only, retained to show trends
     Column("summary", String, nullable=False, default="{}"),
     Column("report", LargeBinary),  # compressed JSON: references, masked keys and field names, but no values

@@ -9,9 +9,9 @@ from unittest.mock import Mock
 import pytest
 
 from medmost.domain.record import FieldKey, Side
-from medmost.features.notifications import notifier
-from medmost.features.notifications.forwarding import forward_events
-from medmost.features.status.collect import drift_status
+from medmost.features.daily_work.notifications import notifier
+from medmost.features.daily_work.notifications.forwarding import forward_events
+from medmost.features.daily_work.status.collect import drift_status
 from medmost.store import settings
 from medmost.store.records import clinics as record_clinics
 from medmost.sync.drift import hold_scopes

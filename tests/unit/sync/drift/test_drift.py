@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from medmost.domain.record import Side
-from medmost.features.mappings.propose_overlay import propose
+from medmost.features.rollout.mappings.propose_overlay import propose
 from medmost.mapping.drift.classify import SchemaChange
 from medmost.store.controls import drift
 from medmost.store.records import deliveries

@@ -9,8 +9,8 @@ from typing import Any
 import pytest
 
 from medmost.domain.record import Doc, Side
-from medmost.features.audit.compare import audit
-from medmost.features.audit.repair import repair
+from medmost.features.reconciliation.audit.compare import audit
+from medmost.features.reconciliation.audit.repair import repair
 from medmost.mapping import load_mappings
 from medmost.mapping.drift.classify import SchemaChange
 from medmost.sync.drift.held_fields import record_finding

@@ -9,8 +9,8 @@ import pytest
 from medmost.config.horizons import horizons_of
 from medmost.domain.errors import Fatal
 from medmost.domain.record import Side
-from medmost.features.audit.compare import audit
-from medmost.features.migration.dry_run import plan_migration
+from medmost.features.reconciliation.audit.compare import audit
+from medmost.features.reconciliation.migration.dry_run import plan_migration
 from medmost.store.records import cursors, horizon, pairs
 from medmost.sync.engine.pruning import apply_horizons
 from support.fakes.fer_hub import ANNA, booking_env

@@ -7,7 +7,7 @@ from benchmarks.city.population import DAY, Population
 
 from medmost.bootstrap import open_app
 from medmost.config import load_config
-from medmost.features.documents.wrong_units import wrong_units
+from medmost.features.federal.documents.wrong_units import wrong_units
 from medmost.store.channels import documents
 from medmost.store.leader import SoleProcess
 from medmost.store.records import clinics, pairs

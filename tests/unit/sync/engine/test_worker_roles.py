@@ -17,7 +17,7 @@ from medmost.bootstrap import poll_metrics_callback
 from medmost.config import load_config, write_defaults
 from medmost.domain.errors import Fatal, Transient
 from medmost.domain.record import Side
-from medmost.features.status.collect import current_status
+from medmost.features.daily_work.status.collect import current_status
 from medmost.mapping import load_mappings
 from medmost.metrics import Metrics
 from medmost.server.http import serve

@@ -11,9 +11,9 @@ from msgspec.structs import replace
 
 from medmost.domain.read_purposes import READ, REPAIR
 from medmost.domain.record import Side
-from medmost.features.audit.marked_results import has_signed_wording
-from medmost.features.citizen.history import describe
-from medmost.features.citizen.presenters import record_of
+from medmost.features.citizens.citizen.history import describe
+from medmost.features.citizens.citizen.presenters import record_of
+from medmost.features.reconciliation.audit.marked_results import has_signed_wording
 from medmost.mapping import remarks
 from medmost.mapping.drift.classify import LEARNED
 from medmost.store.controls import stages

@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from medmost.dispatch import operate
 from medmost.domain.read_purposes import ReadPurpose
 from medmost.domain.record import BOTH, Fields, Side
-from medmost.features.audit.repair import release_quarantined
+from medmost.features.reconciliation.audit.repair import release_quarantined
 from medmost.mapping import load_mappings
 from medmost.store.controls import stages
 from medmost.store.history import events as event_log

@@ -11,8 +11,8 @@ from msgspec.structs import replace
 
 from medmost.domain.read_purposes import WEBHOOK
 from medmost.domain.record import Doc, Side
-from medmost.features.pairs.release_service import release_pair
-from medmost.features.pairs.schemas import ReleasePair
+from medmost.features.records.pairs.release_service import release_pair
+from medmost.features.records.pairs.schemas import ReleasePair
 from medmost.store import erasure
 from medmost.store.records import links, pairs
 from medmost.sync.inbound.ingest import ingest_mapped

@@ -12,8 +12,8 @@ import pytest
 
 from medmost.domain.read_purposes import WEBHOOK
 from medmost.domain.record import BOTH, ListedVersions, Side
-from medmost.features.audit.compare import audit
-from medmost.features.audit.repair import repair
+from medmost.features.reconciliation.audit.compare import audit
+from medmost.features.reconciliation.audit.repair import repair
 from medmost.store.controls import drift
 from medmost.store.records import refs
 from medmost.sync.inbound.ingest import ingest_list_page, ingest_mapped

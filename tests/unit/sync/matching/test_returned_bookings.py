@@ -9,8 +9,8 @@ from pathlib import Path
 import pytest
 
 from medmost.domain.record import BOTH, Side
-from medmost.features.audit.compare import audit
-from medmost.features.audit.repair import repair
+from medmost.features.reconciliation.audit.compare import audit
+from medmost.features.reconciliation.audit.repair import repair
 from medmost.store import settings
 from medmost.store.records import cursors
 from medmost.sync.matching.restored_records import rescan_setting

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from medmost.domain.record import BOTH, Side
-from medmost.features.audit.compare import audit
+from medmost.features.reconciliation.audit.compare import audit
 from medmost.sync.rereads.patient_links import close_link
 from support.memory.app import MemoryEnv, memory_env
 from support.memory.visits import ANNA, register_anna, visit

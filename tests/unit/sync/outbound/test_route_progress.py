@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from medmost.domain.errors import Transient
 from medmost.domain.record import Side
 from medmost.domain.states import SendResult
-from medmost.features.status.collect import stalled_routes
+from medmost.features.daily_work.status.collect import stalled_routes
 from medmost.store import settings
 from medmost.store.history import streaks
 from medmost.sync.outbound.route_progress import record_outcomes

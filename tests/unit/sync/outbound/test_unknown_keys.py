@@ -9,7 +9,7 @@ from unittest.mock import AsyncMock
 import pytest
 
 from medmost.domain.record import Side
-from medmost.features.status.collect import status
+from medmost.features.daily_work.status.collect import status
 from medmost.store import settings
 from medmost.store.transaction import Transaction
 from support.memory.app import ManualClock, mappings, memory_env

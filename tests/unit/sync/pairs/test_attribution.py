@@ -8,9 +8,9 @@ from medmost.domain.errors import Fatal
 from medmost.domain.identity import Person
 from medmost.domain.record import Side
 from medmost.domain.states import Hold
-from medmost.features.pairs.release_service import release_pair, show_identity
-from medmost.features.pairs.schemas import ListPairs, ReleasePair, ShowIdentity
-from medmost.features.pairs.service import list_pairs
+from medmost.features.records.pairs.release_service import release_pair, show_identity
+from medmost.features.records.pairs.schemas import ListPairs, ReleasePair, ShowIdentity
+from medmost.features.records.pairs.service import list_pairs
 from medmost.store.records import links, number_assignments
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from support.memory.clinic import ANNA, FIRST, SECOND, VERA, ZOYA

@@ -9,8 +9,8 @@ from msgspec.structs import replace
 
 from medmost.domain.appointments import answers
 from medmost.domain.record import Side
-from medmost.features.audit.compare import audit
-from medmost.features.audit.repair import repair
+from medmost.features.reconciliation.audit.compare import audit
+from medmost.features.reconciliation.audit.repair import repair
 from medmost.store import settings
 from medmost.store.records import deliveries, pairs, rechecks
 from medmost.sync.matching.link_checks import report_death

@@ -7,8 +7,8 @@ import pytest
 from medmost.domain.appointments import answers
 from medmost.domain.kinds import Kind
 from medmost.domain.record import Side
-from medmost.features.audit.compare import audit
-from medmost.features.audit.repair import repair
+from medmost.features.reconciliation.audit.compare import audit
+from medmost.features.reconciliation.audit.repair import repair
 from medmost.store.controls import drift
 from medmost.sync.matching.link_checks import report_death
 from medmost.sync.rereads.patient_links import close_link

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from medmost.domain.record import UNKNOWN_PARENT, Problem, Side
-from medmost.features.audit.compare import audit
+from medmost.features.reconciliation.audit.compare import audit
 from medmost.mapping import formats
 from medmost.store import settings
 from medmost.store.records import pairs

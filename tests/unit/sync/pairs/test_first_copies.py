@@ -13,10 +13,10 @@ from medmost.dispatch import run
 from medmost.domain.errors import Transient
 from medmost.domain.record import Side
 from medmost.domain.traffic.priorities import FIRST_HISTORY_RANK
-from medmost.features.audit.compare import audit
-from medmost.features.audit.repair import repair
-from medmost.features.pairs.schemas import ListPairs
-from medmost.features.patients.schemas import ShowPatient
+from medmost.features.daily_work.patients.schemas import ShowPatient
+from medmost.features.reconciliation.audit.compare import audit
+from medmost.features.reconciliation.audit.repair import repair
+from medmost.features.records.pairs.schemas import ListPairs
 from medmost.store import rollback, settings
 from medmost.store.controls import clinic_connections, stages
 from medmost.sync.commit import finish

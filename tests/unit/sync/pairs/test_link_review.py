@@ -14,9 +14,9 @@ from medmost.domain.errors import Fatal
 from medmost.domain.identity import Person, compare_with_consenter
 from medmost.domain.record import Side
 from medmost.domain.values.moscow_time import MOSCOW
-from medmost.features.pairs.release_service import release_pair
-from medmost.features.pairs.schemas import ListPairs, ReleasePair
-from medmost.features.pairs.service import list_pairs
+from medmost.features.records.pairs.release_service import release_pair
+from medmost.features.records.pairs.schemas import ListPairs, ReleasePair
+from medmost.features.records.pairs.service import list_pairs
 from medmost.store.leader import SoleProcess
 from medmost.store.records import links
 from medmost.sync.matching.link_checks import report_death

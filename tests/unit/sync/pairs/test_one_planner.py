@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from medmost.domain.record import Side
-from medmost.features.migration.dry_run import plan_migration
+from medmost.features.reconciliation.migration.dry_run import plan_migration
 from support.engine.blocks import BLOCKS, block
 
 

@@ -5,10 +5,10 @@ from __future__ import annotations
 import pytest
 
 from medmost.domain.record import BOTH, Side
-from medmost.features.citizen import history, reports_service
-from medmost.features.citizen.schemas import DecideReport
-from medmost.features.pairs.schemas import ListPairs
-from medmost.features.pairs.service import list_pairs
+from medmost.features.citizens.citizen import history, reports_service
+from medmost.features.citizens.citizen.schemas import DecideReport
+from medmost.features.records.pairs.schemas import ListPairs
+from medmost.features.records.pairs.service import list_pairs
 from medmost.store.channels.citizen_reports import Topic
 from medmost.store.controls import safety_stops, stages
 from support.corrections import without_correction_mark

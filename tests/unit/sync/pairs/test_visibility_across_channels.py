@@ -13,8 +13,8 @@ import pytest
 from medmost.domain.record import Side, Suspicion
 from medmost.domain.rereads import UNKNOWN
 from medmost.domain.safety_stops import ChangeType
-from medmost.features.citizen.reports_service import decide_report
-from medmost.features.citizen.schemas import DecideReport
+from medmost.features.citizens.citizen.reports_service import decide_report
+from medmost.features.citizens.citizen.schemas import DecideReport
 from medmost.store.channels.citizen_reports import Topic
 from medmost.store.controls import safety_stops, stages
 from medmost.store.records import links

@@ -6,8 +6,8 @@ import pytest
 
 from medmost.domain.record import Side
 from medmost.domain.wait_reasons import WaitReason
-from medmost.features.pairs.schemas import ListPairs
-from medmost.features.pairs.service import list_pairs
+from medmost.features.records.pairs.schemas import ListPairs
+from medmost.features.records.pairs.service import list_pairs
 from medmost.store import settings
 from medmost.store.controls import safety_stops, stages
 from medmost.store.records import pairs, wakeups

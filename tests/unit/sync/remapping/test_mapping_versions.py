@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 
 from medmost.domain.record import Side
-from medmost.features.mappings.diff import count_effects, rule_differences
+from medmost.features.rollout.mappings.diff import count_effects, rule_differences
 from medmost.mapping import load_mappings
 from medmost.store.controls import safety_stops, stages
 from medmost.sync.remapping.mapping_versions import CODE, approve, check_mapping_versions

@@ -8,9 +8,9 @@ from types import SimpleNamespace
 import pytest
 
 from medmost.domain.record import Side
-from medmost.features.pairs.release_service import release_pair
-from medmost.features.pairs.schemas import ListPairs, ReleasePair
-from medmost.features.pairs.service import list_pairs
+from medmost.features.records.pairs.release_service import release_pair
+from medmost.features.records.pairs.schemas import ListPairs, ReleasePair
+from medmost.features.records.pairs.service import list_pairs
 from support.memory import fhir_clinic as fhir
 from support.memory.drift import held_fields
 from support.memory.unannounced_clinic import synchronized

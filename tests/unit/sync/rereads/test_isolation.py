@@ -17,8 +17,8 @@ from medmost.dispatch import operate
 from medmost.domain.errors import MedmostError
 from medmost.domain.record import Side
 from medmost.domain.rereads import MAX_WAIT_SECONDS
-from medmost.features.audit import confirmation
-from medmost.features.audit.compare import Classifier
+from medmost.features.reconciliation.audit import confirmation
+from medmost.features.reconciliation.audit.compare import Classifier
 from medmost.store.controls import stages
 from medmost.sync.inbound.linked_patients import LinkedPatients
 from medmost.sync.matching.link_checks import report_death

@@ -10,10 +10,10 @@ import pytest
 from contract.system_harness import connected
 from medmost.domain.errors import Transient
 from medmost.domain.record import Side
-from medmost.features.patients.schemas import ReadPatient
-from medmost.features.patients.service import read_patient
-from medmost.features.status.collect import current_status
-from medmost.features.status.schemas import is_in_sync
+from medmost.features.daily_work.patients.schemas import ReadPatient
+from medmost.features.daily_work.patients.service import read_patient
+from medmost.features.daily_work.status.collect import current_status
+from medmost.features.daily_work.status.schemas import is_in_sync
 from medmost.store.records import links, pairs
 from medmost.systems.http.pacing import as_history
 from support.memory import unannounced_clinic as rest

@@ -13,8 +13,8 @@ from medmost.config.settings import AuditSettings
 from medmost.domain.record import Observation, Side
 from medmost.domain.rereads import MAX_WAIT_SECONDS
 from medmost.domain.safety_stops import Limit
-from medmost.features.pairs.release_service import release_pair
-from medmost.features.pairs.schemas import ReleasePair
+from medmost.features.records.pairs.release_service import release_pair
+from medmost.features.records.pairs.schemas import ReleasePair
 from medmost.store import settings
 from medmost.store.controls.safety_stops import active as active_stops
 from medmost.store.records import suspicions

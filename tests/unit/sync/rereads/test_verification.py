@@ -16,9 +16,9 @@ from medmost.domain.rereads import MAX_WAIT_SECONDS
 from medmost.domain.safety_stops import Limit
 from medmost.domain.traffic.rate_limits import SharedWindow
 from medmost.domain.values.maintenance_windows import Window
-from medmost.features.audit import compare
-from medmost.features.audit.schemas import AuditNow
-from medmost.features.audit.service import audit_now
+from medmost.features.reconciliation.audit import compare
+from medmost.features.reconciliation.audit.schemas import AuditNow
+from medmost.features.reconciliation.audit.service import audit_now
 from medmost.operations.progress import no_progress
 from medmost.store import settings
 from medmost.store.controls import stages

@@ -11,8 +11,8 @@ import pytest
 
 from medmost.domain.read_purposes import WEBHOOK
 from medmost.domain.record import BOTH, Doc, Side
-from medmost.features.conflicts.schemas import ResolveConflict
-from medmost.features.conflicts.service import resolve_conflict
+from medmost.features.records.conflicts.schemas import ResolveConflict
+from medmost.features.records.conflicts.service import resolve_conflict
 from medmost.sync.drift import held_releases
 from medmost.sync.inbound.ingest import ingest_mapped
 from medmost.sync.pairs.unit_of_work import UnitOfWork

@@ -10,9 +10,9 @@ import pytest
 
 from medmost.domain.errors import Refused, Stale, Transient
 from medmost.domain.record import Side
-from medmost.features.audit.repair import repair
-from medmost.features.audit.reservations import leaked_slot_findings
-from medmost.features.checks.connectivity import check
+from medmost.features.reconciliation.audit.repair import repair
+from medmost.features.reconciliation.audit.reservations import leaked_slot_findings
+from medmost.features.setup.checks.connectivity import check
 from medmost.queue.embedded import Wakeup
 from medmost.sync.inbound.poll import Poller
 from medmost.sync.rereads.held_records import HeldRereads

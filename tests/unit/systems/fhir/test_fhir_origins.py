@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from medmost.domain.errors import MedmostError
 from medmost.domain.record import Side
-from medmost.features.checks.connectivity import check
+from medmost.features.setup.checks.connectivity import check
 from medmost.mapping.load import with_in_person_services
 from medmost.systems.fhir.terminology import SERVICES
 from support.memory.fhir import BASE, Resource

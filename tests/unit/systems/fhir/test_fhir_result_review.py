@@ -8,11 +8,11 @@ import pytest
 
 from medmost.domain.record import Side
 from medmost.domain.states import DocumentState
-from medmost.features.documents.disclosed_service import list_disclosed
-from medmost.features.documents.schemas import ListDisclosed
-from medmost.features.patients.records import explain_causes
-from medmost.features.status.collect import current_status
-from medmost.features.status.schemas import is_in_sync
+from medmost.features.daily_work.patients.records import explain_causes
+from medmost.features.daily_work.status.collect import current_status
+from medmost.features.daily_work.status.schemas import is_in_sync
+from medmost.features.federal.documents.disclosed_service import list_disclosed
+from medmost.features.federal.documents.schemas import ListDisclosed
 from medmost.mapping.load import with_in_person_services
 from medmost.store import settings
 from medmost.store.channels import documents

@@ -8,7 +8,7 @@ import orjson
 import pytest
 
 from medmost.domain.record import Side
-from medmost.features.checks.connectivity import check
+from medmost.features.setup.checks.connectivity import check
 from medmost.systems.fhir import client
 from medmost.systems.http.limits import request_purpose
 from medmost.systems.http.transport import HttpResponse

@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from medmost.features.documents.dictionaries.loader import import_dictionary
-from medmost.features.documents.dictionaries.model import Dictionary
+from medmost.features.federal.documents.dictionaries.loader import import_dictionary
+from medmost.features.federal.documents.dictionaries.model import Dictionary
 from medmost.sync.remapping.remap import reread_invalid
 from medmost.systems.fhir.terminology import (
     LOINC,

@@ -14,9 +14,9 @@ import msgspec
 import pytest
 
 from medmost.domain.read_purposes import REPAIR
-from medmost.features.checks.service import _in_person_findings
-from medmost.features.documents.dictionaries.schemas import DictionaryRows, LoadDictionaries
-from medmost.features.documents.dictionaries.service import load_dictionaries
+from medmost.features.federal.documents.dictionaries.schemas import DictionaryRows, LoadDictionaries
+from medmost.features.federal.documents.dictionaries.service import load_dictionaries
+from medmost.features.setup.checks.service import _in_person_findings
 from medmost.sync.inbound.ingest import ingest_mapped
 from medmost.sync.remapping.mapping_versions import check_mapping_versions
 from medmost.systems.fhir import membership

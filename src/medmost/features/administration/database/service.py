@@ -1,0 +1,14 @@
+"""The handler for the backup operation."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+from medmost.app import App
+from medmost.features.administration.database.schemas import Backup
+
+
+async def backup(app: App, request: Backup) -> dict[str, str]:
+    """Write a backup of the state database to a file."""
+    await app.database.backup(Path(request.file))
+    return {"file": request.file}

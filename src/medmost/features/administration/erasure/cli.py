@@ -1,0 +1,43 @@
+"""The `medmost erase` command, which destroys a patient's data on request."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Annotated
+
+import typer
+
+from medmost.features.administration.erasure.schemas import ErasedPerson, ErasePerson
+from medmost.terminal.execute import run_and_print
+from medmost.terminal.options import Config, Json
+from medmost.terminal.output import print_localized
+from medmost.translation import gettext as _
+
+
+def erase(
+    policy: Annotated[str, typer.Argument(help="current or previous policy number")],
+    act: Annotated[Path, typer.Argument(help="file to write the erasure certificate to")],
+    reason: Annotated[str, typer.Option("--reason", help="reason to include in the certificate")],
+    config: Config = None,
+    json: Json = False,
+) -> None:
+    """Permanently erase a patient's data.
+
+    The command writes an erasure certificate with an extract from the audit log.
+    """
+    request = ErasePerson(policy=policy, file=str(act.resolve()), reason=reason)
+    run_and_print(config, request, json, show)
+
+
+def show(erased: ErasedPerson) -> None:
+    print_localized(_("Data erased. Certificate: {act}").format(act=erased.act))
+    day = erased.clear_from
+    before = erased.destroy_copies_before
+    print_localized(_("From {day}, no backup will contain the data").format(day=day))
+    if before:
+        print_localized(
+            _("Backups made before {before} are an exception: destroy them or their encryption key").format(
+                before=before
+            ),
+            style="bold",
+        )

@@ -1,0 +1,232 @@
+"""Handlers for the `user.*` operations. Every change to an account is recorded in the journal."""
+
+from __future__ import annotations
+
+import re
+from datetime import UTC, datetime
+
+from medmost.app import App
+from medmost.auth import passwords, provider_accounts
+from medmost.auth import store as accounts
+from medmost.auth.roles import Role
+from medmost.domain.errors import Fatal
+from medmost.domain.values import normalize, parse
+from medmost.features.administration.users.schemas import (
+    ALL_ORGANIZATIONS,
+    UNKNOWN_ORGANIZATION,
+    Account,
+    AddUser,
+    DisableUser,
+    ListUsers,
+    ResetSecondFactor,
+    SetPassword,
+    SetRole,
+)
+from medmost.store.history import clinic_activity, journal
+from medmost.store.records import pairs
+from medmost.store.transaction import Transaction
+from medmost.translation import gettext as _
+
+NAME = re.compile(r"[a-z][a-z0-9._-]{1,31}")
+MAX_LOGIN_LENGTH = 256
+
+
+async def add_user(app: App, request: AddUser) -> dict[str, str]:
+    """Create an account. Raise `Fatal` for a duplicate or invalid name, unknown role or weak password."""
+    name = request.name
+    role = _parse_role(request.role)
+    organization = request.organization.strip()
+    if not NAME.fullmatch(name):
+        raise Fatal(
+            "MM-USER-NAME",
+            _(
+                "a name must start with a letter and have 2 to 32 characters: "
+                "lowercase Latin letters, digits, dots, hyphens or underscores"
+            ),
+        )
+    password = await passwords.check_strength(request.password, name)
+    account = accounts.UserAccount(
+        name=name,
+        role=role,
+        password=await passwords.hash_password(password),
+        created_at=app.context.clock.now(),
+        created_by=request.actor,
+        organization="" if organization == ALL_ORGANIZATIONS else organization,
+        snils=_encrypted_snils(app, name, role, request.snils),
+    )
+
+    def write(tx: Transaction) -> None:
+        if not accounts.add(tx, account):
+            raise Fatal("MM-USER-TAKEN", _("the name {name} is taken").format(name=name))
+        _write_journal_entry(tx, app, "user.add", request.actor, user=name, role=role.value)
+
+    await app.database.write(write)
+    return {"added": name, "role": role.value} | await _clinic_warning(app, account.organization)
+
+
+async def set_password(app: App, request: SetPassword) -> dict[str, str]:
+    """Set a password. Raise `Fatal` for a weak password, an unknown user or an OpenID user."""
+    name = request.name
+    password_hash = await passwords.hash_password(await passwords.check_strength(request.password, name))
+
+    def write(tx: Transaction) -> None:
+        _require_local_account(tx, name)
+        if not accounts.set_password(tx, name, password_hash):
+            raise _unknown_user(name)
+        _write_journal_entry(tx, app, "user.passwd", request.actor, user=name)
+
+    await app.database.write(write)
+    return {"changed": name}
+
+
+async def reset_second_factor(app: App, request: ResetSecondFactor) -> dict[str, str]:
+    """Remove a user's second factor. Raise `Fatal` (MM-USER-NONE) if the user does not exist.
+
+    If the role requires a second factor, the user must set up a new one at the next sign-in.
+    """
+
+    def write(tx: Transaction) -> None:
+        if not accounts.set_second_factor(tx, request.name, None):
+            raise _unknown_user(request.name)
+        accounts.end_sessions(tx, request.name)
+        _write_journal_entry(tx, app, "user.forget-code", request.actor, user=request.name)
+
+    await app.database.write(write)
+    return {"changed": request.name}
+
+
+async def set_role(app: App, request: SetRole) -> dict[str, str]:
+    """Set a user's role, SNILS and organization. An OpenID user's role must be the current one.
+
+    With OpenID, an organization for an unknown user prepares the account for the first sign-in.
+    """
+    role = _parse_role(request.role)
+    snils = _encrypted_snils(app, request.name, role, request.snils)
+    organization = _parse_organization(request.organization)
+    only_restricts = bool(organization) and snils is None  # a SNILS gives access to documents
+    is_login = 0 < len(request.name.strip()) <= MAX_LOGIN_LENGTH and request.name.isprintable()
+
+    def write(tx: Transaction) -> accounts.UserAccount:
+        account = accounts.by_name(tx, request.name)
+        if account is None and only_restricts and is_login and app.config.openid.issuer:
+            now = app.context.clock.now()
+            account = provider_accounts.prepare(tx, request.name, role, by=request.actor, at=now)
+        if account is None:
+            raise _unknown_user(request.name)
+        if account.role != role:
+            _require_local_account(tx, account.name)
+        accounts.set_role(tx, account.name, role, snils)
+        details = {"user": account.name, "role": role.value}
+        if organization is not None:
+            accounts.set_organization(tx, account.name, organization)
+            details["organization"] = organization or ALL_ORGANIZATIONS
+        _write_journal_entry(tx, app, "user.role", request.actor, **details)
+        return account
+
+    account = await app.database.write(write)
+    login = provider_accounts.expected_login(account)
+    result = {"changed": account.name, "role": role.value} | ({"expected_login": login} if login else {})
+    return result | await _clinic_warning(app, organization)
+
+
+async def _clinic_warning(app: App, oid: str | None) -> dict[str, str]:
+    """Report a clinic that no record names. It is still saved, because its records may arrive later."""
+    if not oid:
+        return {}
+
+    def is_known(tx: Transaction) -> bool:
+        key = app.context.cipher.blind("key organization", oid)
+        is_in_directory = bool(pairs.ids_by_keys(tx, "organization", [key]))
+        return is_in_directory or oid in clinic_activity.totals(tx, app.context.clock.now())
+
+    return {} if await app.database.read(is_known) else {UNKNOWN_ORGANIZATION: oid}
+
+
+async def disable_user(app: App, request: DisableUser) -> dict[str, str]:
+    """Disable or enable an account. Raise `Fatal` (MM-USER-SELF) if users try to disable themselves."""
+    name = request.name
+    enable = request.enable
+    if name == request.actor and not enable:
+        raise Fatal("MM-USER-SELF", _("you cannot disable your own account"))
+
+    def write(tx: Transaction) -> None:
+        if not accounts.disable(tx, name, None if enable else app.context.clock.now()):
+            raise _unknown_user(name)
+        _write_journal_entry(tx, app, "user.enable" if enable else "user.disable", request.actor, user=name)
+
+    await app.database.write(write)
+    return {"enabled" if enable else "disabled": name}
+
+
+async def list_users(app: App, _: ListUsers) -> list[Account]:
+    """Return all accounts, including disabled ones."""
+    return [
+        Account(
+            name=account.name,
+            role=account.role,
+            since=datetime.fromtimestamp(account.created_at, UTC).strftime("%Y-%m-%dT%H:%M:%SZ"),
+            by=account.created_by,
+            disabled=account.disabled_at is not None,
+            organization=account.organization,
+            expected_login=provider_accounts.expected_login(account),
+        )
+        for account in await app.database.read(accounts.list_accounts)
+    ]
+
+
+def _encrypted_snils(app: App, name: str, role: Role, text: str) -> bytes | None:
+    """Validate and encrypt a doctor's SNILS. Raise `Fatal` (MM-USER-SNILS) if it does not suit the role."""
+    if role is not Role.DOCTOR:
+        if text.strip():
+            raise Fatal("MM-USER-SNILS", _("a SNILS can be set only for a doctor"))
+        return None
+    if not (snils := parse.snils(text)):
+        raise Fatal("MM-USER-SNILS", _("a doctor's account requires a valid 11-digit SNILS"))
+    return app.context.cipher.encrypt("account", name, None, snils.encode())
+
+
+def _require_local_account(tx: Transaction, name: str) -> None:
+    """Raise `Fatal` (MM-USER-OPENID) if an OpenID provider manages the account.
+
+    A local password would let a user sign in after the organization disabled the user at the provider.
+    """
+    account = accounts.by_name(tx, name)
+    if account is not None and account.subject is not None:
+        raise Fatal(
+            "MM-USER-OPENID",
+            _(
+                "{name} signs in through the OpenID provider, which manages the password and the role. "
+                "To set an organization or a SNILS, specify the current role, {role}"
+            ).format(name=name, role=account.role),
+        )
+
+
+def _write_journal_entry(tx: Transaction, app: App, action: str, actor: str, **details: str) -> None:
+    journal.append(
+        tx, app.context.writer, app.context.clock.now(), {"act": action, "actor": actor, **details}, []
+    )
+
+
+def _parse_role(role: str) -> Role:
+    if role not in tuple(Role):
+        allowed = ", ".join(Role)
+        raise Fatal(
+            "MM-USER-ROLE", _("unknown role {role}; allowed: {allowed}").format(role=role, allowed=allowed)
+        )
+    return Role(role)
+
+
+def _parse_organization(text: str) -> str | None:
+    """Return the OID to store, which is empty for all organizations, or None if `text` is blank."""
+    text = text.strip()
+    if not text:
+        return None
+    if text == ALL_ORGANIZATIONS:
+        return ""
+    if oid := normalize.oid(text):
+        return oid
+    raise Fatal("MM-USER-ORGANIZATION", _("expected an organization's OID, or `all` to lift the limit"))
+
+
+def _unknown_user(name: str) -> Fatal:
+    return Fatal("MM-USER-NONE", _("user {name} does not exist").format(name=name))

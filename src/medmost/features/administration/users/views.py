@@ -1,0 +1,86 @@
+"""The console page on which administrators manage user accounts."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any, Final
+
+from litestar import Response, get, post
+from litestar.response import Redirect
+
+from medmost.auth.roles import Right, Role
+from medmost.domain.errors import Fatal, MedmostError
+from medmost.features.administration.users.schemas import (
+    UNKNOWN_ORGANIZATION,
+    AddUser,
+    DisableUser,
+    ListUsers,
+    ResetSecondFactor,
+    SetPassword,
+    SetRole,
+)
+from medmost.features.daily_work.clinics.schemas import ListClinicActivity
+from medmost.operations.base import Request
+from medmost.translation import gettext as _
+from medmost.web.guards import WebRequest
+from medmost.web.params import EMPTY_MAPPING, Ports, paginate
+from medmost.web.ports import ConsolePorts
+from medmost.web.rendering import render_screen
+
+USERS: Final = {"right": Right.USERS}
+
+
+async def _render_page(
+    request: WebRequest,
+    ports: ConsolePorts,
+    error: MedmostError | None = None,
+    entered: Mapping[str, str] = EMPTY_MAPPING,
+) -> Response[str]:
+    """Render the user list. `entered` contains the values of a form that failed validation."""
+    accounts = await ports.run(ListUsers())
+    rows, next_cursor = paginate(
+        accounts, lambda account: account.name, request.query_params.get("after", "")
+    )
+    return render_screen(
+        request,
+        "users.html",
+        users=rows,
+        next_cursor=next_cursor,
+        roles=list(Role),
+        clinics=await ports.run(ListClinicActivity()),
+        has_unknown_clinic=request.query_params.get("clinic") == "unknown",
+        error=error,
+        entered=entered,
+    )
+
+
+@get("/users", include_in_schema=False, opt=USERS)
+async def users(request: WebRequest, ports: Ports) -> Response[str]:
+    return await _render_page(request, ports)
+
+
+@post("/users", include_in_schema=False, opt=USERS | {"sensitive": True}, status_code=200)
+async def user_action(request: WebRequest, ports: Ports) -> Response[str] | Redirect:
+    """Create, disable or enable a user, or change the role, password or second factor."""
+    form = await request.form()
+    names = ("name", "role", "password", "organization", "snils")
+    entered: dict[str, Any] = {name: str(form.get(name, "")) for name in names}
+    action = str(form.get("act", ""))
+    name = entered["name"]
+    operations: dict[str, Request[dict[str, str]]] = {
+        "add": AddUser(**entered),
+        "passwd": SetPassword(name, entered["password"]),
+        "role": SetRole(name, entered["role"], entered["snils"], entered["organization"]),
+        "disable": DisableUser(name),
+        "enable": DisableUser(name, enable=True),
+        "forget_code": ResetSecondFactor(name),
+    }
+    try:
+        if action not in operations:
+            raise Fatal("MM-WEB-ACT", _("unknown action: {action}").format(action=action))
+        result = await ports.run(operations[action])
+    except MedmostError as error:
+        return await _render_page(request, ports, error, entered)
+    confirmation = "user_prepared" if "expected_login" in result else "user"
+    warning = "&clinic=unknown" if UNKNOWN_ORGANIZATION in result else ""
+    return Redirect(f"/users?said={confirmation}{warning}", status_code=303)

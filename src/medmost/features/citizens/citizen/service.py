@@ -1,0 +1,487 @@
+"""Citizen actions: log in, link policies, view, export and report records, and withdraw consent."""
+
+from __future__ import annotations
+
+import asyncio
+import hmac
+from collections.abc import Awaitable, Callable, Mapping
+from datetime import UTC, datetime
+from functools import partial
+from typing import Any, Final
+from urllib.parse import urlsplit
+
+import structlog
+from msgspec.structs import replace
+
+from medmost import failures
+from medmost.domain.errors import Fatal, MedmostError, Refused
+from medmost.domain.record import BOTH
+from medmost.domain.values import normalize
+from medmost.features.citizens.citizen import consent, export, history, reports_service
+from medmost.features.citizens.citizen.choices import POLICY_HELP_LABELS
+from medmost.features.citizens.citizen.consent import ConsentDocument
+from medmost.features.citizens.citizen.export import PolicyCopy
+from medmost.features.citizens.citizen.gateway_login import GatewayLogin
+from medmost.features.citizens.citizen.policies import (
+    PolicyChoice,
+    can_renew,
+    choices_of,
+    consent_barrier,
+    may_type_number,
+    replaces_representative,
+    typed_choice,
+)
+from medmost.features.citizens.citizen.receipts import Receipt, receipts_of
+from medmost.features.citizens.citizen.reports_service import OwnReport
+from medmost.features.citizens.citizen.sessions import CitizenSession, CitizenSessions
+from medmost.features.citizens.citizen.sign_in_failures import SignInMonitor
+from medmost.features.citizens.citizen.verification import is_holder, is_linked_to_other_person
+from medmost.features.citizens.links import families
+from medmost.features.citizens.links.consent_terms import (
+    Terms,
+    consequences_of,
+    store_receipt,
+    unnamed_recipients,
+)
+from medmost.features.citizens.links.create import LinkRequest, open_link, rejection
+from medmost.features.citizens.links.matching import person_of_holder
+from medmost.features.citizens.links.service import masked
+from medmost.features.daily_work.status.schemas import Status
+from medmost.i18n.names import Lang
+from medmost.store.channels.citizen_reports import Topic
+from medmost.store.history import journal
+from medmost.store.records import links, patients
+from medmost.store.transaction import Transaction, lock_exclusive
+from medmost.sync.engine.engine import Engine
+from medmost.sync.engine.recovery import withdraw_durably
+from medmost.sync.pairs.working_set import WorkingSet
+from medmost.sync.rereads.patient_links import read_backlog
+from medmost.systems.gosuslugi.login import EsiaLogin, login_error, unverified_account_error
+from medmost.systems.gosuslugi.policy_holders import EsiaPolicyHolder, Policy
+from medmost.systems.http.repeats import without_repeats
+from medmost.translation import Message
+from medmost.translation import gettext as _
+
+log = structlog.get_logger("medmost.linking")
+RETURN: Final = "/link/esia"
+CITIZEN: Final = "citizen"
+
+
+class CitizenService:
+    """The service behind the citizen's pages.
+
+    `console` is the console's public URL, and `portal` is the only origin to which a citizen may be
+    redirected back. `sync_status` returns the synchronization status. `lists_children` is false if the
+    sign-in cannot name a citizen's children.
+    """
+
+    def __init__(
+        self,
+        engine: Engine,
+        login: EsiaLogin | GatewayLogin,
+        sync_status: Callable[[], Awaitable[Status]],
+        *,
+        console: str,
+        portal: str,
+        terms: Terms,
+        lists_children: bool = True,
+    ) -> None:
+        self._engine = engine
+        self._login = login
+        self._sync_status = sync_status
+        self._context = engine.context
+        self._database = engine.database
+        self._back = console + RETURN
+        self._portal = _origin(portal)
+        self.portal_url = portal
+        self.terms = terms
+        self.lists_children = lists_children
+        self.mappings = engine.context.mappings
+        self.home_url = console + "/link"
+        self.secure = console.startswith("https://")
+        self._sessions = CitizenSessions()
+        self._sign_ins = SignInMonitor(engine.database, self.now)
+        self._backlog_reads: set[asyncio.Task[None]] = set()
+
+    # Authentication
+    def find_session(self, cookie: str | None) -> CitizenSession | None:
+        """Return the browser's authenticated session, or None."""
+        session = self._sessions.find(cookie, self._context.clock.now())
+        return session if session is not None and session.account is not None else None
+
+    def allowed_return(self, requested: str) -> str | None:
+        """Return the URL if it has the configured Gosuslugi origin, or None. This prevents open redirects."""
+        return (
+            requested if requested and "\\" not in requested and _origin(requested) == self._portal else None
+        )
+
+    async def start_login(self, back: str | None, lang: Lang) -> tuple[str, str]:
+        """Start a login, and return the session cookie and the ЕСИА URL.
+
+        Raises Refused MM-LINK-CROWDED if the rate limit is reached. Signing errors are propagated.
+        """
+        started = self._sessions.start(back, lang, self._context.clock.now())
+        if started is None:
+            raise rejection("MM-LINK-CROWDED", _("too many sign-ins are in progress: try again in a minute"))
+        cookie, session = started
+        async with self._sign_ins.counting_failures():
+            return cookie, await self._login.address(session.state, session.verifier, self._back)
+
+    async def finish_login(self, cookie: str | None, query: Mapping[str, str]) -> str:
+        """Complete the login from the ЕСИА callback, and return the new session cookie.
+
+        Raises Refused (MM-LINK-SESSION, MM-LINK-UNTRUSTED, MM-LINK-DECLINED, MM-LINK-ESIA or MM-LINK-TOKEN)
+        if the login fails, and Transient if ЕСИА does not respond.
+        """
+        session = self._sessions.find(cookie, self._context.clock.now())
+        state = query.get("state", "")
+        if session is None or cookie is None or not session.state or not _equal(session.state, state):
+            raise _no_session()
+        # the state is single-use
+        verifier = session.verifier
+        session.state = ""
+        async with self._sign_ins.counting_failures():
+            if not query.get("code"):
+                raise login_error(query.get("error_description", ""), query.get("error", ""))
+            account = await self._login.account(query["code"], verifier, self._back)
+        await self._sign_ins.record_success()
+        if not account.trusted:
+            self._sessions.end(cookie)
+            raise unverified_account_error()
+        return self._sessions.sign_in(cookie, account)
+
+    def logout(self, cookie: str | None) -> str:
+        """End the session. Return the logout URL of ЕСИА or the gateway, which is empty if there is none."""
+        self._sessions.end(cookie)
+        return self._login.logout(self.home_url)
+
+    # Queries
+    async def choices(self, session: CitizenSession) -> list[PolicyChoice]:
+        """Return the policies of the citizen and their children, with their link status."""
+        holders = _holders(session)
+        if await self._database.read(lambda tx: families.misplaced_links(tx, self._context, holders)):
+            await self._database.write(lambda tx: families.move_misplaced_links(tx, self._context, holders))
+        return await self._database.read(lambda tx: choices_of(tx, self._context, _holders(session)))
+
+    def document(self, lang: Lang) -> ConsentDocument:
+        # A consent must name the data controller. Existing consents can still be withdrawn without one.
+        if not self.terms.legal.operator:
+            raise rejection(
+                "MM-LINK-CLOSED",
+                _("policies cannot be linked yet because the data controller is not configured"),
+            )
+        try:
+            return consent.document(lang, self.terms)
+        except Fatal as error:
+            log.warning("the consent template is invalid; policies cannot be linked", reason=error.en)
+            raise rejection(
+                "MM-LINK-CLOSED",
+                _("policies cannot be linked now because the text of the consent is unavailable"),
+            ) from error
+
+    async def policy_history(self, session: CitizenSession, index: int, lang: Lang) -> history.PolicyHistory:
+        """Return the records of a linked policy and the reasons why some may be missing."""
+        choice = _chosen(await self.choices(session), index)
+        if choice.obstacle or choice.link is None:
+            return history.PolicyHistory([], 0, [])
+        status = await self._sync_status()
+        return await self._database.read(
+            lambda tx: history.policy_history(tx, self._context, choice, status, lang)
+        )
+
+    async def consent_record(
+        self, session: CitizenSession, index: int
+    ) -> tuple[PolicyChoice, links.StoredLink, str]:
+        """Return a policy, its current or last withdrawn link, and the text of an online consent."""
+        choice = _chosen(await self.choices(session), index)
+        link = choice.link or next(
+            (
+                receipt.link
+                for receipt in await self.receipts(session)
+                if (receipt.holder.oid, receipt.number) == (choice.holder.oid, choice.number)
+            ),
+            None,
+        )
+        if link is None:
+            raise _not_linked()
+        if choice.concealed:
+            choice = replace(choice, number=masked(choice.number))
+        return choice, link, await self.consent_text(link)
+
+    async def consent_text(self, link: links.StoredLink) -> str:
+        """Return the accepted text of a consent, which is empty for a paper consent."""
+        return await self._database.read(lambda tx: consent.text_of(tx, link.consent)) or ""
+
+    async def receipts(self, session: CitizenSession) -> list[Receipt]:
+        return await self._database.read(lambda tx: receipts_of(tx, self._context, _holders(session)))
+
+    async def reports(self, session: CitizenSession) -> list[OwnReport]:
+        def read(tx: Transaction) -> list[OwnReport]:
+            choices = choices_of(tx, self._context, _holders(session))
+            return reports_service.own_reports(
+                tx, self._context, _account(session), _holders(session), choices
+            )
+
+        return await self._database.read(read)
+
+    async def reportable(
+        self, session: CitizenSession, index: int, pair: int, topic: Topic
+    ) -> history.SentRecord:
+        """Return the record that the citizen is about to report. Raises Refused if they cannot see it."""
+        choice = self._linked(await self.choices(session), index)
+
+        def read(tx: Transaction) -> history.SentRecord:
+            row = reports_service.reportable_row(tx, self._context, choice, pair, topic)
+            return history.describe(tx, self._context, [row])[0]
+
+        return await self._database.read(read)
+
+    async def copies(self, session: CitizenSession) -> list[PolicyCopy]:
+        """Return the stored policies and records of the citizen and their children."""
+        choices = await self.choices(session)
+        status = await self._sync_status()
+        return await self._database.read(lambda tx: export.collect(tx, self._context, choices, status))
+
+    async def export(self, session: CitizenSession) -> dict[str, Any]:
+        """Return the stored data of the citizen and their children for a JSON export."""
+        copies = await self.copies(session)
+        receipts = await self.receipts(session)
+        return export.as_json(copies, self.now(), receipts, await self.reports(session))
+
+    def now(self) -> float:
+        return self._context.clock.now()
+
+    # Actions
+    async def accept_consent(
+        self, session: CitizenSession, index: int, digest: str, lang: Lang, typed: str = ""
+    ) -> int:
+        """Verify and link a policy after the citizen accepts the document with the hash `digest`.
+
+        `typed` is the policy number that the citizen has entered, if the sign-in brought none of their own.
+
+        Raises Refused (MM-LINK-CONSENT, MM-LINK-ATTEMPTS, MM-LINK-NOT-CONFIRMED, MM-LINK-OTHER and others) if
+        the policy cannot be linked, and Transient if EMIAS does not respond. Nothing is linked in either
+        case.
+        """
+        choice = _chosen(await self.choices(session), index)
+        document = self.document(lang)
+        if not _equal(document.sha256, digest):
+            raise rejection("MM-LINK-CONSENT", _("the text of the consent has changed: please read it again"))
+        if not choice.of_age:
+            state = await self._database.read(
+                lambda tx: consent_barrier(WorkingSet(tx, self._context), choice.holder)
+            )
+            raise rejection(
+                "MM-LINK-AGE", Message(POLICY_HELP_LABELS["ru"][state], POLICY_HELP_LABELS["en"][state])
+            )
+        representative = _account(session) if choice.holder.child else None
+        is_typed = bool(typed) or not choice.number
+        if is_typed:
+            choice = await self._verify_typed(_account(session), choice.holder, typed)
+        if choice.link is not None and not choice.obstacle:
+            link_id = choice.link.id
+            await self._database.write(lambda tx: self._renew(tx, link_id, choice, document, representative))
+            return link_id
+        if choice.other:
+            raise rejection(
+                "MM-LINK-OTHER", _("this person already has another linked policy: unlink it first")
+            )
+        if not is_typed:
+            policy = Policy(number=choice.number, verified=choice.verified)
+            await self._verify_holder(_account(session), choice.holder, policy)
+        id_ = await self._database.write(lambda tx: self._open(tx, choice, document, representative))
+        log.info("a citizen linked a policy", link=id_)
+        if self._engine.running:  # confirm the link now, because a long history takes many seconds to read
+            task = asyncio.create_task(self._catch_up(choice.number))
+            self._backlog_reads.add(task)
+            task.add_done_callback(self._backlog_reads.discard)
+        else:
+            await self._catch_up(choice.number)
+        return id_
+
+    async def withdraw(self, session: CitizenSession, index: int) -> None:
+        """Revoke the link and store its receipt. Medical records are erased, but the policy still syncs."""
+        link = self._linked(await self.choices(session), index).link
+        if link is not None:
+            receipt = partial(store_receipt, link_id=link.id, consequences=consequences_of(self.terms))
+            await withdraw_durably(self._context, self._database, link.id, CITIZEN, receipt)
+            log.info("a citizen withdrew", link=link.id)
+
+    async def report(self, session: CitizenSession, index: int, pair: int, topic: Topic, text: str) -> int:
+        """Report a record and return the report's ID. Raises Refused (see `reports.submit`)."""
+        choice = self._linked(await self.choices(session), index)
+        id_ = await self._database.write(
+            lambda tx: reports_service.submit(
+                tx, self._context, choice, author=_account(session), pair=pair, topic=topic, text=text
+            )
+        )
+        await reports_service.make_durable(self._database, self._context, id_)
+        log.info("a citizen reported a record", report=id_, topic=topic.value)
+        return id_
+
+    async def close(self) -> None:
+        for task in self._backlog_reads:  # the link stays marked as unread, so the engine resumes the read
+            task.cancel()
+        await asyncio.gather(*self._backlog_reads, return_exceptions=True)
+        await self._login.close()
+
+    # Helpers
+    async def _verify_holder(self, account: str, holder: EsiaPolicyHolder, policy: Policy) -> None:
+        """Verify the policy holder, or raise Refused without revealing which detail did not match."""
+        now = self.now()
+        if not self._sessions.count_attempt(account, now):
+            raise rejection(
+                "MM-LINK-ATTEMPTS", _("too many attempts: try again in an hour or contact support")
+            )
+        try:
+            is_confirmed = await is_holder(self._engine, holder, policy)
+        except MedmostError:
+            if policy.verified:  # its number is not a guess
+                self._sessions.refund_attempt(account, now)
+            raise
+        if not is_confirmed:
+            raise _not_confirmed()
+        self._sessions.refund_attempt(account, now)
+
+    async def _verify_typed(self, account: str, holder: EsiaPolicyHolder, typed: str) -> PolicyChoice:
+        """Return the choice for a number that the citizen has typed, if its card describes them."""
+        number = normalize.policy_number("".join(typed.split())) if may_type_number(holder) else None
+        if number is None:
+            raise rejection(
+                "MM-LINK-POLICY", _("a policy number must have 16 digits, or 9 for a temporary certificate")
+            )
+        await self._verify_holder(account, holder, Policy(number=number, verified=False))
+        return await self._database.read(lambda tx: typed_choice(tx, self._context, holder, number))
+
+    def _open(
+        self, tx: Transaction, choice: PolicyChoice, read: ConsentDocument, representative: str | None
+    ) -> int:
+        if not choice.verified:
+            lock_exclusive(tx)
+            if is_linked_to_other_person(tx, self._context, choice.holder, choice.number):
+                log.info("a policy was not confirmed", answer="ambiguous", reasons=["link"])
+                raise _not_confirmed()  # only a verified policy or an operator can end that link
+        now = self._context.clock.now()
+        consented = consent.record_consent(
+            tx, read, datetime.fromtimestamp(now, UTC), representative=representative
+        )
+        request = LinkRequest(
+            account=choice.holder.oid,
+            policy_number=choice.number,
+            consent=consented,
+            consent_hash=read.sha256,
+            proven=True,
+            holder=person_of_holder(choice.holder, choice.number),
+        )
+        try:
+            opened = open_link(tx, self._context, request)
+        except Refused:
+            raise _not_confirmed() from None  # do not reveal that another account has linked it
+        entry = {"act": "link.add", "links": [opened.id], "actor": CITIZEN, "consent": read.version}
+        if opened.ended:
+            entry["ended"] = opened.ended
+        journal.append(tx, self._context.writer, now, entry, [])
+        link = links.by_id(tx, self._context.cipher, opened.id)
+        if link is not None and link.consent == consented:
+            links.set_recipients(tx, opened.id, read.recipients)
+        else:  # the account's existing link was extended to this policy
+            self._renew(tx, opened.id, choice, read, representative)
+        return opened.id
+
+    def _renew(
+        self,
+        tx: Transaction,
+        link_id: int,
+        choice: PolicyChoice,
+        read: ConsentDocument,
+        representative: str | None,
+    ) -> None:
+        """Replace an outdated or a representative's consent, which is retained. The link stays in effect."""
+        lock_exclusive(tx)
+        current = choices_of(tx, self._context, [choice.holder])  # the link may have changed meanwhile
+        linked = next((item for item in current if item.link and item.link.id == link_id), None)
+        if linked is None or linked.link is None or not can_renew(linked):
+            return
+        now = self.now()
+        link = linked.link
+        up_to_date = link.consent.get("version") == read.version and not unnamed_recipients(self.terms, link)
+        if up_to_date and not replaces_representative(linked):
+            return
+        consented = consent.record_consent(
+            tx, read, datetime.fromtimestamp(now, UTC), representative=representative
+        )
+        link.consent = consented | {"previous": link.consent}
+        links.save(tx, self._context.cipher, [link])
+        links.set_recipients(tx, link_id, read.recipients)
+        entry = {"act": "link.renew", "links": [link_id], "actor": CITIZEN, "consent": read.version}
+        journal.append(tx, self._context.writer, now, entry, [])
+
+    async def _catch_up(self, number: str) -> None:
+        """Read the backlog from before the link, either now or when the systems are available again."""
+        try:
+            group = await self._database.read(
+                lambda tx: patients.group(tx, links.patient_index(self._context.cipher, number))
+            )
+            with without_repeats():
+                await read_backlog(self._context, self._database, self._engine.pollers, sorted(group))
+        except Exception as error:
+            code = failures.contained(error, "reading the backlog of a new link failed").code
+            log.warning("reading the backlog of a new link failed, will retry", code=code)
+            self._engine.pending_reads.update(BOTH)
+
+    @staticmethod
+    def _linked(choices: list[PolicyChoice], index: int) -> PolicyChoice:
+        choice = _chosen(choices, index)
+        if choice.link is None:
+            raise _not_linked()
+        return choice
+
+
+def _chosen(choices: list[PolicyChoice], index: int) -> PolicyChoice:
+    if not 0 <= index < len(choices):
+        raise _not_confirmed()
+    return choices[index]
+
+
+def _holders(session: CitizenSession) -> tuple[EsiaPolicyHolder, ...]:
+    return session.account.holders if session.account is not None else ()
+
+
+def _account(session: CitizenSession) -> str:
+    return session.account.oid if session.account is not None else ""
+
+
+def _equal(first: str, second: str) -> bool:
+    return hmac.compare_digest(first.encode(), second.encode())
+
+
+def _origin(address: str) -> str | None:
+    try:
+        parts = urlsplit(address)
+        port = parts.port
+    except ValueError:
+        return None
+    if parts.scheme not in ("http", "https") or not parts.hostname or parts.username is not None:
+        return None
+    default = {"http": 80, "https": 443}[parts.scheme]
+    return f"{parts.scheme}://{parts.hostname}:{port or default}"
+
+
+def _not_linked() -> Refused:
+    return rejection("MM-LINK-NONE", _("this policy is not linked"))
+
+
+def _no_session() -> Refused:
+    return rejection(
+        "MM-LINK-SESSION", _("the login was started in another window or too long ago: log in again")
+    )
+
+
+def _not_confirmed() -> Refused:
+    return rejection(
+        "MM-LINK-NOT-CONFIRMED",
+        _(
+            "this policy could not be confirmed. Check its details in Gosuslugi and with the clinic, or "
+            "contact support"
+        ),
+    )

@@ -1,0 +1,436 @@
+"""The citizen's pages under `/link`. Their session is separate and grants no access to the console.
+
+URLs contain no personal data, because a policy is identified by its index on the page. Forms include a CSRF
+token.
+"""
+
+from __future__ import annotations
+
+import hmac
+from typing import Any, Final
+from urllib.parse import quote
+
+from litestar import Request, Response, Router, get, post
+from litestar.datastructures import Cookie
+from litestar.params import FromQuery
+from litestar.response import Redirect
+from litestar.types import ControllerRouterHandler
+from msgspec import structs
+
+from medmost.auth.roles import Right
+from medmost.domain.errors import MedmostError, Refused, Transient
+from medmost.domain.values.moscow_time import moscow_time
+from medmost.features.citizens.citizen import presenters
+from medmost.features.citizens.citizen.choices import TEMPLATE_LABELS
+from medmost.features.citizens.citizen.presenters import choices_of, history_view, paper_of
+from medmost.features.citizens.citizen.schemas import MAX_TEXT_LENGTH
+from medmost.features.citizens.citizen.service import CitizenService
+from medmost.features.citizens.citizen.sessions import LIFETIME_SECONDS, CitizenSession
+from medmost.features.citizens.citizen.sign_in_failures import log_failure
+from medmost.features.citizens.links.consent_terms import consequences_of
+from medmost.features.citizens.links.create import rejection
+from medmost.i18n.labels import CitizenLabel
+from medmost.i18n.names import Lang
+from medmost.store.channels.citizen_reports import Topic
+from medmost.translation import gettext as _
+from medmost.web.filters import MAX_DIGITS
+from medmost.web.params import Ports
+from medmost.web.ports import ConsolePorts
+from medmost.web.rendering import gettext_functions, page
+
+CitizenRequest = Request[Any, Any, Any]
+_COOKIE_NAME = "medmost_link"
+_SECURE_COOKIE_NAME = "__Host-medmost_link"
+_TRY_LATER: Final = CitizenLabel(
+    "Gosuslugi or EMIAS could not be reached just now. Nothing was linked or changed; try "
+    "again in a few minutes."
+)
+_STATUS: Final = {
+    "MM-LINK-CLOSED": 404,
+    "MM-LINK-CROWDED": 429,
+    "MM-LINK-ATTEMPTS": 429,
+    "MM-LINK-SESSION": 400,
+    "MM-LINK-FORM": 400,
+    "MM-LINK-POLICY": 400,
+    "MM-LINK-RECEIPT": 404,
+    "MM-REPORT-LIMIT": 429,
+    "MM-REPORT-RECORD": 404,
+    "MM-REPORT-TEXT": 400,
+    "MM-REPORT-UPGRADE": 503,
+}
+"""HTTP statuses by error code. Any other rejection is a 403."""
+
+
+@get("/link", include_in_schema=False)
+async def home(request: CitizenRequest, ports: Ports) -> Response[Any]:
+    """Show the citizen's policies, or the introduction and login link to an anonymous user."""
+    service = _require_service(ports)
+    session = service.find_session(_cookie(request, service))
+    if session is None:
+        requested = request.query_params.get("return", "")
+        return_url = service.allowed_return(requested)
+        login_url = "/link/login?" + "&".join(
+            [f"lang={_lang(request, None)}"]
+            + ([f"return={quote(return_url, safe='')}"] if return_url else [])
+        )
+        return _page(request, ports, None, "start.html", return_url=return_url, login_url=login_url)
+    lang = _lang(request, session)
+    return _page(
+        request,
+        ports,
+        session,
+        "home.html",
+        choices=choices_of(await service.choices(session), lang, service.terms),
+        portal_url=service.portal_url,
+        confirmation=request.query_params.get("done", ""),
+        consequences=consequences_of(service.terms)[lang],
+        receipts=[presenters.receipt_of(item, lang) for item in await service.receipts(session)],
+        reports=presenters.reports_of(await service.reports(session), lang, ports.titles),
+    )
+
+
+@get("/link/login", include_in_schema=False)
+async def login(request: CitizenRequest, ports: Ports) -> Response[Any]:
+    """Set the session cookie and redirect to ЕСИА."""
+    service = _require_service(ports)
+    return_url = service.allowed_return(request.query_params.get("return", ""))
+    cookie, address = await service.start_login(return_url, _lang(request, None))
+    return Redirect(address, status_code=303, cookies=[_session_cookie(service, cookie)])
+
+
+@get("/link/esia", include_in_schema=False)
+async def esia(request: CitizenRequest, ports: Ports) -> Response[Any]:
+    """Handle the ЕСИА callback and redirect, so that the authorization code does not remain in the URL."""
+    service = _require_service(ports)
+    query = {
+        name: request.query_params.get(name, "") for name in ("code", "state", "error", "error_description")
+    }
+    cookie = await service.finish_login(_cookie(request, service), query)
+    return Redirect("/link", status_code=303, cookies=[_session_cookie(service, cookie)])
+
+
+@get("/link/consent", include_in_schema=False)
+async def consent(request: CitizenRequest, ports: Ports, at: FromQuery[int]) -> Response[Any]:
+    """Show the consent document."""
+    return await _consent_page(request, ports, at)
+
+
+@post("/link/consent", include_in_schema=False, status_code=303)
+async def agree(request: CitizenRequest, ports: Ports) -> Response[Any]:
+    service, session = _require_session(request, ports)
+    form = await _form(request, session)
+    if form.get("agreed") != "yes":
+        raise rejection(
+            "MM-LINK-CONSENT", _("select the checkbox to confirm that you have read and accept the consent")
+        )
+    consent_lang: Lang = "en" if form.get("read") == "en" else "ru"
+    at = _policy_index(form)
+    typed = form.get("number", "")
+    try:
+        await service.accept_consent(session, at, form.get("sha256", ""), consent_lang, typed)
+    except Refused as error:
+        if "number" not in form or error.code not in ("MM-LINK-POLICY", "MM-LINK-NOT-CONFIRMED"):
+            raise
+        log_failure(request.url.path, error)
+        return await _consent_page(request, ports, at, typed=typed, error=error)
+    return Redirect("/link?done=linked", status_code=303)
+
+
+async def _consent_page(
+    request: CitizenRequest, ports: ConsolePorts, at: int, *, typed: str = "", error: Refused | None = None
+) -> Response[Any]:
+    """Render the consent form. After an error, it still contains the number that the citizen has typed."""
+    service, session = _require_session(request, ports)
+    lang = _lang(request, session)
+    return _page(
+        request,
+        ports,
+        session,
+        "consent.html",
+        status_code=_STATUS.get(error.code, 403) if error else 200,
+        choice=await _choice(service, session, at, lang),
+        document=service.document(lang),
+        sent_kinds=presenters.describe_sent_kinds(service.terms, lang),
+        typed=typed,
+        error_code=error.code if error else "",
+        error_message="" if error is None else error.ru if lang == "ru" else error.en,
+    )
+
+
+@post("/link/withdraw", include_in_schema=False, status_code=303)
+async def withdraw(request: CitizenRequest, ports: Ports) -> Response[Any]:
+    service, session = _require_session(request, ports)
+    await service.withdraw(session, _policy_index(await _form(request, session)))
+    return Redirect("/link?done=withdrawn", status_code=303)
+
+
+@get("/link/policy", include_in_schema=False)
+async def policy(request: CitizenRequest, ports: Ports, at: FromQuery[int]) -> Response[Any]:
+    """Show the synchronized records and the reasons why some may be missing."""
+    service, session = _require_session(request, ports)
+    lang = _lang(request, session)
+    history = history_view(await service.policy_history(session, at, lang), lang, ports.titles)
+    choice = await _choice(service, session, at, lang)
+    show_all = request.query_params.get("all") == "1"
+    if show_all:
+        copies = [copy for copy in await service.copies(session) if copy.choice.at == at]
+        records = [presenters.record_of(item, lang, ports.titles) for copy in copies for item in copy.records]
+        history = structs.replace(history, flowed=records, more=0)
+    return _page(request, ports, session, "policy.html", choice=choice, history=history)
+
+
+@get("/link/report", include_in_schema=False)
+async def report_form(
+    request: CitizenRequest, ports: Ports, at: FromQuery[int], record: FromQuery[int], topic: FromQuery[str]
+) -> Response[Any]:
+    """Show the form for "This is not my record" or "Report an error"."""
+    return await _report_page(request, ports, at, record, _topic(topic))
+
+
+@post("/link/report", include_in_schema=False, status_code=303)
+async def report(request: CitizenRequest, ports: Ports) -> Response[Any]:
+    service, session = _require_session(request, ports)
+    form = await _form(request, session)
+    at = _policy_index(form)
+    record = _number(form.get("record", ""), MAX_DIGITS)
+    topic = _topic(form.get("topic", ""))
+    try:
+        await service.report(session, at, record, topic, form.get("text", ""))
+    except Refused as error:
+        if error.code not in ("MM-REPORT-TEXT", "MM-REPORT-LIMIT", "MM-REPORT-UPGRADE"):
+            raise
+        return await _report_page(request, ports, at, record, topic, text=form.get("text", ""), error=error)
+    return Redirect(f"/link?done={topic}", status_code=303)
+
+
+async def _report_page(
+    request: CitizenRequest,
+    ports: ConsolePorts,
+    at: int,
+    pair: int,
+    topic: Topic,
+    *,
+    text: str = "",
+    error: Refused | None = None,
+) -> Response[Any]:
+    """Render the report form. After an error, it still contains the citizen's text."""
+    service, session = _require_session(request, ports)
+    lang = _lang(request, session)
+    return _page(
+        request,
+        ports,
+        session,
+        "report.html",
+        status_code=_STATUS[error.code] if error else 200,
+        choice=await _choice(service, session, at, lang),
+        record=presenters.record_of(await service.reportable(session, at, pair, topic), lang, ports.titles),
+        topic=topic.value,
+        text=text,
+        max_length=MAX_TEXT_LENGTH,
+        error_message="" if error is None else error.ru if lang == "ru" else error.en,
+    )
+
+
+@get("/link/receipt", include_in_schema=False)
+async def receipt(request: CitizenRequest, ports: Ports, number: FromQuery[int]) -> Response[Any]:
+    """Show a printable withdrawal receipt, followed by the consent that was withdrawn."""
+    service, session = _require_session(request, ports)
+    found = next((item for item in await service.receipts(session) if item.link.id == number), None)
+    if found is None:
+        raise rejection("MM-LINK-RECEIPT", _("there is no such receipt"))
+    view = presenters.receipt_of(found, _lang(request, session))
+    text = await service.consent_text(found.link)
+    return _page(request, ports, session, "receipt.html", receipt=view, text=text)
+
+
+@get("/link/copy", include_in_schema=False)
+async def readable_copy(request: CitizenRequest, ports: Ports) -> Response[Any]:
+    """Show a printable copy of the citizen's data."""
+    service, session = _require_session(request, ports)
+    lang = _lang(request, session)
+    copies = await service.copies(session)
+    return _page(
+        request,
+        ports,
+        session,
+        "data_copy.html",
+        created_at=moscow_time(service.now(), lang),
+        data_controller=service.terms.legal.operator,
+        copies=[presenters.copy_of(copy, lang, service.mappings, ports.titles) for copy in copies],
+        receipts=[presenters.receipt_of(item, lang) for item in await service.receipts(session)],
+        reports=presenters.reports_of(await service.reports(session), lang, ports.titles),
+    )
+
+
+@get("/link/paper", include_in_schema=False)
+async def consent_copy(request: CitizenRequest, ports: Ports, at: FromQuery[int]) -> Response[Any]:
+    """Show a printable copy of the accepted consent."""
+    service, session = _require_session(request, ports)
+    choice, link, text = await service.consent_record(session, at)
+    view = paper_of(choice.holder, choice.number, link, _lang(request, session))
+    return _page(request, ports, session, "consent_copy.html", consent=view, text=text)
+
+
+@get("/link/export", include_in_schema=False)
+async def export(request: CitizenRequest, ports: Ports) -> Response[Any]:
+    """Download the citizen's data as JSON."""
+    service, session = _require_session(request, ports)
+    headers = {"content-disposition": 'attachment; filename="medmost.json"'}
+    return Response(await service.export(session), media_type="application/json", headers=headers)
+
+
+@post("/link/leave", include_in_schema=False, status_code=200)
+async def logout(request: CitizenRequest, ports: Ports) -> Response[Any]:
+    service, session = _require_session(request, ports)
+    await _form(request, session)
+    esia_logout_url = service.logout(_cookie(request, service))
+    response = _page(
+        request, ports, None, "logged_out.html", esia_logout_url=esia_logout_url, return_url=session.back
+    )
+    response.delete_cookie(_cookie_name(service), path="/")
+    return response
+
+
+HANDLERS: Final[list[ControllerRouterHandler]] = [
+    home,
+    login,
+    esia,
+    consent,
+    agree,
+    withdraw,
+    policy,
+    consent_copy,
+    export,
+    logout,
+    report_form,
+    report,
+    receipt,
+    readable_copy,
+]
+
+
+def router() -> Router:
+    """Return the router for `/link`, which renders errors as citizen pages."""
+
+    return Router(
+        "/",
+        route_handlers=HANDLERS,
+        exception_handlers={MedmostError: _error_page},
+        opt={"right": Right.OPEN, "form": True},
+    )
+
+
+def _error_page(request: CitizenRequest, error: MedmostError) -> Response[Any]:
+    """Render a rejection or an outage as a page, without revealing which personal detail did not match."""
+    log_failure(request.url.path, error)
+    ports: ConsolePorts = request.app.state.ports
+    service = ports.linking
+    session = service.find_session(_cookie(request, service)) if service is not None else None
+    lang = _lang(request, session)
+    is_expected = isinstance(error, Refused | Transient)
+    detail = (error.ru if lang == "ru" else error.en) if isinstance(error, Refused) else _TRY_LATER.text(lang)
+    status = _STATUS.get(error.code, 403) if isinstance(error, Refused) else 503
+    code = error.code if is_expected else "MM-LINK-LATER"
+    return _page(request, ports, session, "error.html", status_code=status, detail=detail, code=code)
+
+
+# Helpers
+def _page(
+    request: CitizenRequest,
+    ports: ConsolePorts,
+    session: CitizenSession | None,
+    template: str,
+    *,
+    status_code: int = 200,
+    **values: Any,
+) -> Response[str]:
+    lang = _lang(request, session)
+    defaults = {
+        "session": session,
+        "support": ports.support,
+        "lists_children": ports.linking is None or ports.linking.lists_children,
+        **gettext_functions(CitizenLabel.domain, lang),
+        **TEMPLATE_LABELS,
+        "paragraphs": presenters.paragraphs,
+        "return_url": session.back if session else None,
+    }
+    return page(f"citizen/{template}", lang, status_code=status_code, **(defaults | values))
+
+
+def _require_service(ports: ConsolePorts) -> CitizenService:
+    if ports.linking is None:
+        raise rejection("MM-LINK-CLOSED", _("linking is not open here"))
+    return ports.linking
+
+
+def _require_session(request: CitizenRequest, ports: ConsolePorts) -> tuple[CitizenService, CitizenSession]:
+    service = _require_service(ports)
+    session = service.find_session(_cookie(request, service))
+    if session is None:
+        raise rejection("MM-LINK-SESSION", _("the login has expired: log in again"))
+    return service, session
+
+
+async def _form(request: CitizenRequest, session: CitizenSession) -> dict[str, str]:
+    """Return the form fields after verifying the CSRF token."""
+    form = {name: value for name, value in (await request.form()).items() if isinstance(value, str)}
+    if not hmac.compare_digest(form.get("mark", "").encode(), session.mark.encode()):
+        raise _invalid_form()
+    return form
+
+
+async def _choice(
+    service: CitizenService, session: CitizenSession, at: int, lang: Lang
+) -> presenters.ChoiceView:
+    for choice in choices_of(await service.choices(session), lang, service.terms):
+        if choice.at == at:
+            return choice
+    raise _invalid_form()
+
+
+def _policy_index(form: dict[str, str]) -> int:
+    return _number(form.get("at", ""), 3)
+
+
+def _number(text: str, max_digits: int) -> int:
+    if not (text.isascii() and text.isdigit() and len(text) <= max_digits):
+        raise _invalid_form()
+    return int(text)
+
+
+def _topic(text: str) -> Topic:
+    if text not in tuple(Topic):
+        raise _invalid_form()
+    return Topic(text)
+
+
+def _invalid_form() -> Refused:
+    return rejection("MM-LINK-FORM", _("reload the page and try again"))
+
+
+def _lang(request: CitizenRequest, session: CitizenSession | None) -> Lang:
+    requested = request.query_params.get("lang")
+    if session is not None and requested in ("ru", "en"):
+        session.lang = requested
+    return "en" if (requested or (session.lang if session is not None else "ru")) == "en" else "ru"
+
+
+def _cookie_name(service: CitizenService) -> str:
+    return _SECURE_COOKIE_NAME if service.secure else _COOKIE_NAME
+
+
+def _cookie(request: CitizenRequest, service: CitizenService) -> str | None:
+    return request.cookies.get(_cookie_name(service))
+
+
+def _session_cookie(service: CitizenService, value: str) -> Cookie:
+    """Build the session cookie. It has the `__Host-` prefix only over HTTPS, as browsers require."""
+    return Cookie(
+        _cookie_name(service),
+        path="/",
+        value=value,
+        max_age=int(LIFETIME_SECONDS),
+        secure=service.secure,
+        httponly=True,
+        samesite="lax",
+    )

@@ -1,0 +1,262 @@
+"""The terms of the consent and of its withdrawal, derived from the enabled channels and retention settings.
+
+The consent and the withdrawal receipt use the same lists, so they cannot contradict each other.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import time
+from collections import Counter
+from collections.abc import Iterable, Mapping
+from pathlib import Path
+from typing import Final
+
+import msgspec
+import structlog
+
+from medmost.app import TEMPLATES_DIR
+from medmost.config import Config
+from medmost.config.defaults import CONSENT_TEMPLATE
+from medmost.config.settings import LegalSettings, RetentionSettings
+from medmost.domain.errors import Fatal
+from medmost.domain.kinds import Kind
+from medmost.domain.record import Side
+from medmost.features.citizens.links.consent_template import (
+    LANGUAGES,
+    Template,
+    builtin_template,
+    fill,
+    load_template,
+)
+from medmost.i18n.names import Lang
+from medmost.i18n.system_titles import custom_title
+from medmost.mapping.compiler import KindMapping
+from medmost.operations.base import Attention
+from medmost.store import settings
+from medmost.store.records import links
+from medmost.store.transaction import Transaction
+from medmost.translation import gettext as _
+from medmost.translation import ngettext
+
+log = structlog.get_logger("medmost.linking")
+SERVICES: Final = {"remd": "РЭМД", "fer": "КУ ФЭР", "smev3": "СМЭВ", "ferzl": "ФЕРЗЛ"}
+"""The short name of each service that can receive personal data in addition to the two systems."""
+UNNAMED_RECIPIENT: Final = "MM-LINK-RECIPIENT"
+GAP_CACHE_SECONDS: Final = 30.0
+_DAYS_PER_YEAR: Final = 365.25
+
+
+class Terms(msgspec.Struct, frozen=True, kw_only=True):
+    """The facts that a consent must state. `file` is the deployment's template, which need not exist."""
+
+    kinds: tuple[Kind, ...]
+    legal: LegalSettings = LegalSettings()
+    keep: RetentionSettings = RetentionSettings()
+    ferzl: bool = False
+    file: Path | None = None
+
+    @property
+    def sent_kinds(self) -> list[Kind]:
+        """The personal kinds that have a channel to Gosuslugi."""
+        return [kind for kind in self.kinds if kind.personal and kind.channel != "none"]
+
+    @property
+    def recipients(self) -> list[str]:
+        """The keys of `SERVICES` that receive personal data."""
+        used = {kind.channel for kind in self.sent_kinds} | ({"ferzl"} if self.ferzl else set())
+        return [name for name in SERVICES if name in used]
+
+
+def terms_of(config: Config, mappings: Mapping[str, KindMapping]) -> Terms:
+    return Terms(
+        kinds=tuple(mapping.kind for mapping in mappings.values()),
+        legal=config.legal,
+        keep=config.keep,
+        ferzl=bool(config.systems.ferzl.url),
+        file=config.folder / TEMPLATES_DIR / CONSENT_TEMPLATE.name,
+    )
+
+
+class WithdrawalEffects(msgspec.Struct, frozen=True):
+    """The effects of a withdrawal, in one language."""
+
+    operator: str
+    stops: list[str]
+    continues: list[str]
+    retained: list[str]
+
+
+_RETRACTIONS = _(
+    "canceling or removing records that were already sent, if they are canceled, corrected or found to "
+    "be another person's. No new medical data is sent"
+)
+"""Not a phrase of the template, because a new phrase would change the digest of every custom template."""
+_FORWARDING = _("processing appointments that the citizen books through Gosuslugi. Legal basis: {basis}")
+
+
+class _Writer:
+    """A builder of the lists for one language."""
+
+    def __init__(self, terms: Terms, template: Template, lang: Lang) -> None:
+        self._terms = terms
+        self._lang = lang
+        self._phrases = template.wording(lang).phrases
+
+    def phrase(self, name: str, **values: str) -> str:
+        return fill(self._phrases[name], values)
+
+    def records(self, *channels: str) -> list[str]:
+        """Return the descriptions of the kinds that use these channels, or of all kinds that are sent."""
+        return [
+            self.phrase(f"record_{kind.name}")
+            if f"record_{kind.name}" in self._phrases
+            else (kind.title.text(self._lang))
+            for kind in self._terms.sent_kinds
+            if not channels or kind.channel in channels
+        ]
+
+    def recipients(self) -> list[str]:
+        return [
+            self.phrase(f"recipient_{name}", records=", ".join(self.records(name)))
+            for name in (*(side.value for side in Side), *self._terms.recipients)
+        ]
+
+    def consequences(self) -> WithdrawalEffects:
+        terms = self._terms
+        services = self._terms.recipients
+        keep = self._terms.keep
+        transferred = self.records("exchange", "smev3", "remd")
+        stops = [self.phrase("stops_records", records=", ".join(transferred))] if transferred else []
+        stops += [self.phrase(f"stops_{name}") for name in ("remd", "ferzl") if name in services]
+        stops.append(self.phrase("stops_copies"))
+        policy_is_sent = any(kind.is_policy and kind.channel != "none" for kind in terms.kinds)
+        policy = "continues_policy" if policy_is_sent else "continues_policy_stored"
+        continues = [self.phrase(policy, basis=self._basis(terms.legal.policy_basis))]
+        continues += [_RETRACTIONS.text(self._lang)] if transferred else []
+        retained = [self.phrase("retained_policy")]
+        if "remd" in services:
+            retained.append(self.phrase("retained_documents", period=period(keep.documents, self._lang)))
+        if "fer" in services:
+            continues.append(self.phrase("continues_booking", basis=self._basis(terms.legal.booking_basis)))
+            retained.append(self.phrase("retained_bookings"))
+        elif terms.legal.unlinked_bookings == "forward":
+            continues.append(_FORWARDING.format(basis=terms.legal.booking_basis).text(self._lang))
+        retained += [
+            self.phrase("retained_decisions", period=period(keep.decided, self._lang)),
+            self.phrase("retained_journal", period=period(keep.journal, self._lang)),
+            self.phrase("retained_backups"),
+        ]
+        return WithdrawalEffects(terms.legal.operator, stops, continues, retained)
+
+    def _basis(self, basis: str) -> str:
+        return basis or self.phrase("no_basis")
+
+
+def consent_text(terms: Terms, template: Template, lang: Lang) -> str:
+    """Return the text of the consent. Each list item is a line that starts with a hyphen."""
+    writer = _Writer(terms, template, lang)
+    consequences = writer.consequences()
+
+    def as_list(items: Iterable[str]) -> str:
+        return "\n".join(f"- {' '.join(item.split())}" for item in items) or f"- {writer.phrase('nothing')}"
+
+    values = {
+        "version": str(template.version),
+        "operator": terms.legal.operator,
+        "emias": writer.phrase("emias" if custom_title(Side.EMIAS) is None else "emias_replaced"),
+        "records": as_list(writer.records()),
+        "recipients": as_list(writer.recipients()),
+        "continues": as_list(consequences.continues),
+        "retained": as_list(consequences.retained),
+    }
+    return fill(template.wording(lang).consent, values)
+
+
+def period(days: int, lang: Lang) -> str:
+    """Format a retention period in years if it is a whole number of years, and in days otherwise."""
+    years = round(days / _DAYS_PER_YEAR)
+    if years > 0 and abs(days - years * _DAYS_PER_YEAR) < 1:
+        return ngettext("{count} year", "{count} years", years).format(count=years).text(lang)
+    return ngettext("{count} day", "{count} days", days).format(count=days).text(lang)
+
+
+# ---------------------------------------------------------------- withdrawal receipts
+def consequences_of(terms: Terms) -> dict[Lang, WithdrawalEffects]:
+    """Return the effects of a withdrawal in both languages. An invalid template never prevents one."""
+    try:
+        template = load_template(terms.file)
+    except Fatal:
+        log.warning("the consent template is invalid; using the built-in withdrawal terms")
+        template = builtin_template()
+    return {lang: _Writer(terms, template, lang).consequences() for lang in LANGUAGES}
+
+
+def store_receipt(tx: Transaction, link_id: int, consequences: Mapping[Lang, WithdrawalEffects]) -> None:
+    """Record the terms of a withdrawal, so that later changes to the settings do not alter its receipt."""
+    text = msgspec.json.encode(consequences)
+    digest = hashlib.sha256(text).hexdigest()
+    settings.set_setting(tx, f"withdrawal.{digest}", text.decode())
+    links.set_receipt(tx, link_id, digest)
+
+
+def stored_receipt(tx: Transaction, link: links.StoredLink) -> dict[Lang, WithdrawalEffects] | None:
+    """Return the terms under which a link was withdrawn, or None if it has no receipt."""
+    digest = links.receipt_of(tx, link.id)
+    text = settings.setting(tx, f"withdrawal.{digest}") if digest else None
+    return None if text is None else msgspec.json.decode(text, type=dict[Lang, WithdrawalEffects])
+
+
+# ---------------------------------------------------------------- existing consents
+class ConsentGaps(msgspec.Struct, frozen=True):
+    """The active consents that do not name a current recipient.
+
+    Attributes:
+        online, paper: The number of affected consents of each type.
+        by_recipient: The number of affected consents for each key of `SERVICES`.
+    """
+
+    online: int = 0
+    paper: int = 0
+    by_recipient: dict[str, int] = {}
+
+    @property
+    def total(self) -> int:
+        return self.online + self.paper
+
+
+def find_gaps(tx: Transaction, terms: Terms) -> ConsentGaps:
+    """Count the affected consents. A paper consent is taken to name `legal.paper_recipients`."""
+    if not terms.recipients:
+        return ConsentGaps()
+    online = 0
+    paper = 0
+    by_recipient = Counter[str]()
+    for named, count in links.count_by_recipients(tx).items():
+        covered = terms.legal.paper_recipients if named is None else named.split()
+        if missing := [name for name in terms.recipients if name not in covered]:
+            by_recipient.update(dict.fromkeys(missing, count))
+            online, paper = (online, paper + count) if named is None else (online + count, paper)
+    return ConsentGaps(online, paper, dict(by_recipient))
+
+
+def unnamed_recipients(terms: Terms, link: links.StoredLink) -> list[str]:
+    """Return the current recipients that the consent of one link does not name."""
+    online = link.consent.get("by") == "esia"
+    named = link.consent.get("recipients", ()) if online else terms.legal.paper_recipients
+    return [name for name in terms.recipients if name not in named]
+
+
+class GapMonitor:
+    """The overview's item about affected consents. It is cached because counting reads every active link."""
+
+    def __init__(self, terms: Terms) -> None:
+        self._terms = terms
+        self._total = 0
+        self._expires_at = 0.0
+
+    def attention(self, tx: Transaction) -> list[Attention]:
+        if time.monotonic() >= self._expires_at:
+            self._total = find_gaps(tx, self._terms).total
+            self._expires_at = time.monotonic() + GAP_CACHE_SECONDS
+        return [{"what": "consent", "code": UNNAMED_RECIPIENT, "count": self._total}] if self._total else []

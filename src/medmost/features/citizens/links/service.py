@@ -1,0 +1,218 @@
+"""Operations that list, find, confirm and revoke links."""
+
+from __future__ import annotations
+
+import asyncio
+from functools import partial
+
+from medmost.app import App
+from medmost.domain.consent import Suspension
+from medmost.domain.errors import Fatal
+from medmost.domain.values import parse
+from medmost.features.citizens.links.consent_terms import consequences_of, store_receipt, terms_of
+from medmost.features.citizens.links.evidence import differing_attributes
+from medmost.features.citizens.links.schemas import (
+    STATES,
+    ConfirmLink,
+    ExplainLinks,
+    FindLinks,
+    Followed,
+    FollowLink,
+    Link,
+    LinkEvidence,
+    ListLinks,
+    Revoked,
+    RevokeLink,
+)
+from medmost.features.common.service import append_journal_entry
+from medmost.features.records.pairs.search import patients_with_snils
+from medmost.logging import mask_user_text
+from medmost.store.controls import task_items
+from medmost.store.records import links, patients
+from medmost.store.transaction import Transaction
+from medmost.sync.commit import compare_policies
+from medmost.sync.engine.recovery import withdraw_durably
+from medmost.sync.identity import link_review
+from medmost.sync.matching import link_checks
+from medmost.sync.matching.link_extension import compare_linked, record_holder_decision
+from medmost.translation import gettext as _
+
+LIST_PART = 500
+
+
+async def list_links(app: App, request: ListLinks) -> list[Link]:
+    """Return up to `limit` links with an ID greater than `after`.
+
+    A long list is read in batches so that other tasks can run in between. Raises Fatal MM-LINK-STATE if the
+    state filter is invalid.
+    """
+    after = request.after or 0
+    limit = request.limit
+    link_filter = await app.database.read(partial(_link_filter, app=app, request=request))
+    rows: list[Link] = []
+    while limit is None or len(rows) < limit:
+        size = LIST_PART if limit is None else min(LIST_PART, limit - len(rows))
+        part = await app.database.read(
+            partial(links.page, cipher=app.context.cipher, after=after, limit=size, chosen=link_filter)
+        )
+        rows += [_line(link, values=request.values) for link in part]
+        if len(part) < size:
+            break
+        after = part[-1].id
+        await asyncio.sleep(0)
+    return rows
+
+
+def _link_filter(tx: Transaction, app: App, request: ListLinks) -> links.LinkFilter:
+    if request.state and request.state not in STATES:
+        allowed = ", ".join(STATES)
+        raise Fatal(
+            "MM-LINK-STATE",
+            _("unknown state {state}; allowed: {allowed}").format(state=request.state, allowed=allowed),
+        )
+    person: dict[str, frozenset[bytes]] = {}
+    if request.patient is not None:
+        cipher = app.context.cipher
+        link = links.by_id(tx, cipher, request.patient)
+        person = {"policies": frozenset(), "accounts": frozenset()}
+        if link is not None:
+            person["policies"] = patients.group(tx, links.patient_index(cipher, link.policy_number))
+            person["accounts"] = frozenset([cipher.blind("account", link.account)])
+    return links.LinkFilter(
+        state=request.state or "",
+        clinic=request.clinic or "",
+        since=request.since,
+        before=request.before,
+        **person,
+    )
+
+
+def _line(link: links.StoredLink, *, values: bool = False) -> Link:
+    number = link.policy_number if values else masked(link.policy_number)
+    line = Link(
+        id=link.id,
+        state=link.state,
+        oid=link.listed_account,
+        policy_number=number,
+        created_at=link.created_at,
+        refusal=link.rejection,
+    )
+    if link.suspension is not None:
+        line.state = "suspended" if link.state == "active" else link.state
+        line.suspension = {"code": link.suspension.value, "ru": link.suspension.ru, "en": link.suspension.en}
+    return line
+
+
+async def find_links(app: App, request: FindLinks) -> list[Link]:
+    """Return a patient's links, oldest first.
+
+    Raises Fatal MM-CLI-SEARCH if the text is not a policy number, SNILS or account number.
+    """
+    text = request.text.strip()
+    cipher = app.context.cipher
+    snils = parse.snils(text)
+    policy = parse.policy_number(text)
+    if snils is None and policy is None and not (text.isascii() and text.isdigit()):
+        raise Fatal(
+            "MM-CLI-SEARCH",
+            _(
+                "search for a link by policy number (16 digits, or 9 for a temporary certificate), SNILS or "
+                "ESIA account number"
+            ),
+        )
+
+    def query(tx: Transaction) -> list[Link]:
+        people = patients_with_snils(tx, app, snils) if snils else set()
+        people |= {links.patient_index(cipher, policy)} if policy else set()
+        numbers = {number for person in people for number in patients.group(tx, person)}
+        found = [*links.all_for_patients(tx, cipher, numbers), *links.all_for_account(tx, cipher, text)]
+        return [_line(link) for __, link in sorted({link.id: link for link in found}.items())]
+
+    return await app.database.read(query)
+
+
+def masked(key: str) -> str:
+    """Mask a key except for its last four characters and, if it is long, its first two."""
+    prefix = key[:2] if len(key) > 12 else ""
+    return f"{prefix}{'*' * max(len(key) - len(prefix) - 4, 4)}{key[-4:]}"
+
+
+async def follow_link(app: App, request: FollowLink) -> Followed:
+    """Record whether a new policy belongs to a linked patient. If `same` is true, the link moves to it.
+
+    Raises Fatal MM-CLI-NOTHELD if the pair is not waiting for this decision.
+    """
+    pair = request.pair
+    same = request.same
+
+    def decide(tx: Transaction) -> bool:
+        is_recorded = record_holder_decision(tx, app.context, pair, same=same, actor=request.actor)
+        if is_recorded:
+            task_items.end_waits(tx, [pair])
+        return is_recorded
+
+    if not await app.database.write(decide):
+        raise Fatal("MM-CLI-NOTHELD", _("pair {pair} is not awaiting an identity check").format(pair=pair))
+    if same and not app.engine.running:
+        await app.engine.poll_once([])  # read the backlog for the new number
+        await app.engine.run_until_idle()
+    return Followed(pair, same)
+
+
+async def confirm_link(app: App, request: ConfirmLink) -> Link:
+    """Resume a suspended link after an operator has checked it.
+
+    Raises:
+        Fatal: MM-LINK-NONE if the link is not suspended, or MM-LINK-SUSPENDED if a confirmation cannot
+            resume it. Nothing is changed in either case.
+    """
+
+    def confirm(tx: Transaction) -> Link:
+        context = app.context
+        before = links.by_id(tx, context.cipher, request.id)
+        if before is None or before.state != "active" or before.suspension is None:
+            raise Fatal("MM-LINK-NONE", _("there is no suspended link {id}").format(id=request.id))
+        dropped = link_checks.confirm_link(tx, context, request.id, request.actor)
+        after = links.by_id(tx, context.cipher, request.id) or before
+        if (cause := after.suspension) is not None and before.suspension != Suspension.DECEASED:
+            raise Fatal(link_review.SUSPENDED, _("the link cannot be resumed: {cause}").format(cause=cause))
+        if before.policy_pair is not None:
+            task_items.end_waits(tx, [before.policy_pair])
+        compare_policies(tx, context, dropped)
+        compare_linked(tx, context, links.patient_index(context.cipher, after.policy_number))
+        return _line(after)
+
+    confirmed = await app.database.write(confirm)
+    if not app.engine.running:
+        await app.engine.read_single_records()
+        await app.engine.run_until_idle()
+    return confirmed
+
+
+async def revoke_link(app: App, request: RevokeLink) -> Revoked:
+    """Revoke a link. Raises Fatal MM-LINK-NONE if no active link has this ID."""
+    consequences = consequences_of(terms_of(app.config, app.context.mappings))
+    receipt = partial(store_receipt, link_id=request.id, consequences=consequences)
+    if not await withdraw_durably(app.context, app.database, request.id, request.actor, receipt):
+        raise Fatal("MM-LINK-NONE", _("there is no active link {id}").format(id=request.id))
+    if reason := mask_user_text(request.reason.strip()[:500]):
+        entry = {"act": "link.reason", "actor": request.actor, "link": request.id, "reason": reason}
+        await app.database.write(lambda tx: append_journal_entry(tx, app, entry))
+    return Revoked(request.id)
+
+
+async def explain_links(app: App, request: ExplainLinks) -> dict[int, LinkEvidence]:
+    """Return the evidence for each link that exists."""
+
+    def read(tx: Transaction) -> dict[int, LinkEvidence]:
+        return {
+            link.id: LinkEvidence(
+                link.revoked_at or (link.suspended_at if link.suspension else link.created_at),
+                link.policy_pair or None,
+                differing_attributes(tx, app.context, link),
+            )
+            for id_ in request.links
+            if (link := links.by_id(tx, app.context.cipher, id_))
+        }
+
+    return await app.database.read(read)

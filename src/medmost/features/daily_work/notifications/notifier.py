@@ -1,0 +1,505 @@
+"""Turn events into notifications, queue them in a persistent outbox and send them with retries.
+
+A notification is removed from the outbox when every recipient at its address has received it.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import re
+from collections.abc import Awaitable, Callable, Mapping, Sequence
+from contextlib import AbstractContextManager
+from datetime import datetime, timedelta
+from types import MappingProxyType
+from typing import Final
+
+import msgspec
+import structlog
+
+from medmost.config import ContactSettings, Recipient
+from medmost.domain.values.maintenance_windows import parse
+from medmost.features.daily_work.notifications.attempts import send_attempt
+from medmost.features.daily_work.notifications.contact_urls import (
+    UrlTemplates,
+    address_labels,
+    with_method_urls,
+)
+from medmost.features.daily_work.notifications.destinations import PUBLIC_HOSTS, Destinations
+from medmost.features.daily_work.notifications.rules import (
+    NotificationRules,
+    acknowledged,
+    after_restart,
+    list_open_incidents,
+)
+from medmost.features.daily_work.notifications.sender import apprise_send, recipients
+from medmost.features.daily_work.notifications.silences import (
+    NO_PREFERENCES,
+    ConsoleContact,
+    NotifyPreferences,
+    SilenceRule,
+)
+from medmost.features.daily_work.notifications.state import (
+    Event,
+    Notification,
+    NotifierState,
+    QueuedNotification,
+)
+from medmost.features.daily_work.notifications.texts import render_test_notification
+from medmost.i18n.names import Lang, Titles
+
+QUIET_HOURS_STEP: Final = timedelta(minutes=5)
+"""The step used to search for the end of quiet hours. Postponed notifications are at most this late."""
+MAX_QUIET_HOURS: Final = timedelta(days=1)
+
+
+def post(
+    state: NotifierState,
+    notification: Notification,
+    recipients: Mapping[int, Recipient],
+    night: str,
+    silences: Sequence[SilenceRule] = (),
+) -> NotifierState:
+    """Return the state with the notification queued for every address of every matching contact.
+
+    If a silence applies, the notification is postponed. It is canceled if the incident ends in the meantime.
+    """
+    already_notified = state.notified.get(notification.incident, ())
+    recipient_ids = [
+        number
+        for number, person in recipients.items()
+        if _should_notify(person, number, notification, already_notified)
+    ]
+    silenced_until = max(
+        (silence.until for silence in silences if not notification.over and silence.covers(notification)),
+        default=None,
+    )
+    pending = [
+        QueuedNotification(
+            notification=notification,
+            to=(number, url_index),
+            not_before=max(
+                _send_time(recipients[number], notification, night), silenced_until or notification.at
+            ),
+            waits=_is_cancelable(recipients[number], notification, silenced_until),
+        )
+        for number in recipient_ids
+        for url_index in range(len(recipients[number].urls))
+    ]
+    notified_by_incident = {
+        name: contact_ids for name, contact_ids in state.notified.items() if name != notification.incident
+    }
+    # Contacts with a cancelable notification are added when it is delivered.
+    if notification.incident and not notification.over:
+        notified_by_incident[notification.incident] = tuple(
+            {
+                *already_notified,
+                *(
+                    number
+                    for number in recipient_ids
+                    if not _is_cancelable(recipients[number], notification, silenced_until)
+                ),
+            }
+        )
+    return msgspec.structs.replace(state, outbox=(*state.outbox, *pending), notified=notified_by_incident)
+
+
+def _is_cancelable(person: Recipient, notification: Notification, silenced_until: datetime | None) -> bool:
+    """Return whether the notification is delayed, and so can be canceled by an acknowledgment or recovery."""
+    return not notification.over and (bool(person.after) or silenced_until is not None)
+
+
+def mark_notified(state: NotifierState, pending: QueuedNotification) -> NotifierState:
+    """Return the state updated to record that a contact has received a delayed notification."""
+    incident = pending.notification.incident
+    if not pending.waits or incident not in state.notified:
+        return state
+    contact_ids = tuple({*state.notified[incident], pending.to[0]})
+    return msgspec.structs.replace(state, notified={**state.notified, incident: contact_ids})
+
+
+def prune_state(state: NotifierState) -> NotifierState:
+    """Return the state without obsolete entries.
+
+    This drops the delayed notifications of incidents that have ended or been acknowledged, and the lists of
+    notified contacts of incidents that no longer exist.
+    """
+    outbox = tuple(
+        queued
+        for queued in state.outbox
+        if not queued.waits or _needs_attention(state, queued.notification.incident)
+    )
+    notified = {
+        name: contact_ids
+        for name, contact_ids in state.notified.items()
+        if name in state.incidents or name in state.digests
+    }
+    unchanged = len(outbox) == len(state.outbox) and len(notified) == len(state.notified)
+    return state if unchanged else msgspec.structs.replace(state, outbox=outbox, notified=notified)
+
+
+def _needs_attention(state: NotifierState, incident: str) -> bool:
+    ongoing = state.incidents.get(incident)
+    return incident in state.digests if ongoing is None else not ongoing.acknowledged
+
+
+def _is_suspended(state: NotifierState, pending: QueuedNotification) -> bool:
+    """Return whether a delayed notification must wait, because its incident seems to be over."""
+    ongoing = state.incidents.get(pending.notification.incident)
+    return pending.waits and ongoing is not None and ongoing.recovered_at is not None
+
+
+def address_key(address: tuple[int, int]) -> str:
+    return f"{address[0]}/{address[1]}"
+
+
+def _should_notify(
+    person: Recipient, contact_id: int, notification: Notification, already_notified: tuple[int, ...]
+) -> bool:
+    # Every contact who was notified of the incident gets the recovery, even if off duty.
+    if notification.over:
+        return contact_id in already_notified
+    subscribed = person.wants(
+        notification.group, notification.system, notification.kind, critical=notification.critical
+    )
+    return subscribed and person.on_duty((notification.at + timedelta(minutes=person.after)).timestamp())
+
+
+def _send_time(person: Recipient, notification: Notification, night: str) -> datetime:
+    """Return the earliest send time, after the contact's escalation delay and any quiet hours."""
+    at = notification.at if notification.over else notification.at + timedelta(minutes=person.after)
+    window = parse(night) if night and not notification.critical else None
+    if window is None:
+        return at
+    send_at = at
+    while window.holds(send_at.timestamp()) and send_at - at < MAX_QUIET_HOURS:
+        send_at += QUIET_HOURS_STEP
+    return send_at
+
+
+log = structlog.get_logger("medmost.notify")
+Send = Callable[..., Awaitable[bool]]
+"""A callback that takes a URL, a title and a body, and returns whether the notification was accepted.
+
+If the URL contains several recipients, a fourth argument selects the recipient.
+"""
+INITIAL_RETRY_DELAY: Final = timedelta(seconds=30)
+MAX_RETRY_DELAY: Final = timedelta(minutes=15)
+RETRY_PERIOD: Final = timedelta(hours=72)  # same as the retry period of a delivery
+PREFERENCES_REFRESH_INTERVAL: Final = timedelta(seconds=5)
+
+
+async def _no_preferences() -> NotifyPreferences:
+    return NO_PREFERENCES
+
+
+class Notifier:
+    """The notification dispatcher. Call `tick` about once per second.
+
+    Only the process that calls `tick` or `event` saves the state. In any other process, the notifier reloads
+    the stored state on every access.
+
+    Args:
+        clock: Returns the current time as an aware datetime.
+        load: Loads the stored state, or returns None if there is none yet.
+        save: Stores the state.
+        load_preferences: Loads the contacts, silences and acknowledgments that users have entered.
+        ca: Certificates to trust for email, in addition to the system's.
+    """
+
+    def __init__(
+        self,
+        contacts: ContactSettings,
+        clock: Callable[[], datetime],
+        load: Callable[[], Awaitable[NotifierState | None]],
+        save: Callable[[NotifierState], Awaitable[None]],
+        send: Send = apprise_send,
+        *,
+        quiet: float = 15,
+        critical_after: float = 0,
+        lang: Lang = "ru",
+        titles: Titles = MappingProxyType({}),
+        night: str = "",
+        load_preferences: Callable[[], Awaitable[NotifyPreferences]] = _no_preferences,
+        destinations: Destinations = PUBLIC_HOSTS,
+        url_templates: UrlTemplates = MappingProxyType({}),
+        ca: str = "",
+    ) -> None:
+        self._url_templates = url_templates
+        self._ca = ca
+        self._logged_failures: dict[tuple[tuple[int, int], str], str] = {}
+        self._tried: set[tuple[int, int]] = set()
+        self._contacts = contacts
+        self._night = night
+        self._lang = lang
+        self._load_preferences = load_preferences
+        self._preferences = NO_PREFERENCES
+        self._refreshed_at: datetime | None = None
+        self._owns_state = False
+        self._clock = clock
+        self._load = load
+        self._save = save
+        self._send = send
+        self.destinations = destinations
+        self._rules = NotificationRules(
+            quiet=timedelta(seconds=quiet),
+            critical_after=timedelta(seconds=critical_after),
+            lang=lang,
+            titles=dict(titles),
+        )
+        self._state: NotifierState | None = None
+        self._saved_state: NotifierState | None = None  # the last state passed to `save`
+        self._state_lock = asyncio.Lock()
+        self._send_lock = asyncio.Lock()
+
+    async def event(self, event: Event) -> None:
+        """Record an event. Any resulting notifications are sent later, by `tick`."""
+        async with self._state_lock:
+            self._owns_state = True
+            state, notifications = self._rules.event(await self._current_state(), event)
+            self._state = self._enqueue(state, notifications)
+            # Rejections and expired consents can arrive by the thousand, so the next tick saves their count.
+            if event.kind not in ("refused", "link"):
+                await self._save_if_changed()
+
+    async def tick(self) -> None:
+        """Announce incidents that have lasted long enough, save the state and send due notifications."""
+        async with self._state_lock:
+            self._owns_state = True
+            if (
+                self._refreshed_at is None
+                or self._clock() - self._refreshed_at >= PREFERENCES_REFRESH_INTERVAL
+            ):
+                await self._refresh_preferences()
+            state, notifications = self._rules.tick(await self._current_state(), self._clock())
+            self._state = self._enqueue(state, notifications)
+            await self._save_if_changed()
+        async with self._send_lock:
+            addresses = {pending.to for pending in self._state.outbox}
+            await asyncio.gather(*(self._send_to_address(address) for address in sorted(addresses)))
+
+    async def refresh_preferences(self) -> None:
+        """Reload the user preferences and apply them immediately."""
+        async with self._state_lock:
+            await self._refresh_preferences()
+            if self._owns_state:
+                await self._save_if_changed()
+
+    async def _refresh_preferences(self) -> None:
+        self._preferences, self._refreshed_at = await self._load_preferences(), self._clock()
+        state = await self._current_state()
+        acknowledged_at = self._preferences.acknowledged
+        if acknowledged_at is not None and (
+            state.acknowledged_at is None or acknowledged_at > state.acknowledged_at
+        ):
+            self._state = msgspec.structs.replace(
+                acknowledged(state, acknowledged_at)[0], acknowledged_at=acknowledged_at
+            )
+
+    @property
+    def recipients(self) -> Mapping[int, Recipient]:
+        """All contacts by ID: first those from the configuration, then those added in the console.
+
+        The ID of a configured contact is its index. `urls` includes the URLs of the contact's email, chat and
+        phone.
+        """
+        recipients = dict(enumerate(self._contacts.people)) | self._preferences.people
+        return {
+            contact_id: with_method_urls(person, self._url_templates)
+            for contact_id, person in recipients.items()
+        }
+
+    async def unacknowledged(self) -> list[str]:
+        """Return the keys of the incidents that have not been acknowledged."""
+        async with self._state_lock:
+            await self._refresh_preferences()
+            return acknowledged(self._state or NotifierState())[1]
+
+    async def open_incidents(self) -> list[dict[str, object]]:
+        """Return the announced incidents that are still open. See `rules.list_open_incidents`."""
+        async with self._state_lock:
+            await self._refresh_preferences()
+            return list_open_incidents(self._state or NotifierState())
+
+    def take_results(self) -> dict[str, bool]:
+        """Return the addresses that were tried since the last call, each with whether it works."""
+        failing = {address for address, _ in self._logged_failures}
+        results = {address_key(address): address not in failing for address in self._tried}
+        self._tried.clear()
+        return results
+
+    async def undelivered(self) -> list[QueuedNotification]:
+        """Return the queued notifications that an address has failed to accept."""
+        async with self._state_lock:
+            return [pending for pending in (await self._current_state()).outbox if pending.attempts]
+
+    async def queued_addresses(self) -> set[str]:
+        return {address_key(pending.to) for pending in await self.undelivered()}
+
+    def now(self) -> float:
+        return self._clock().timestamp()
+
+    async def send_test(self) -> list[dict[str, object]]:
+        """Send a test notification to every address immediately, and return which addresses accepted it.
+
+        The results identify an address only by its contact method or URL scheme.
+        """
+        notification = render_test_notification(self._clock(), self._lang)
+        results: list[dict[str, object]] = []
+        await self.refresh_preferences()
+        for contact_id, person in self.recipients.items():
+            for url_index, channel in enumerate(address_labels(person)):
+                pending = QueuedNotification(
+                    notification=notification, to=(contact_id, url_index), not_before=notification.at
+                )
+                names = await self._recipients((contact_id, url_index))
+                accepted = all([await self._try_send(pending, name) for name in names])
+                results.append({"name": person.name, "channel": channel, "taken": accepted})
+        return results
+
+    async def _current_state(self) -> NotifierState:
+        if self._state is None or not self._owns_state:
+            self._state = self._saved_state = after_restart(await self._load() or NotifierState())
+        return self._state
+
+    async def _save_if_changed(self) -> None:
+        if self._state is not None and self._state is not self._saved_state:
+            await self._save(self._state)
+            self._saved_state = self._state
+
+    def _enqueue(self, state: NotifierState, notifications: list[Notification]) -> NotifierState:
+        for notification in notifications:
+            log.warning(
+                "notification created",
+                code=notification.code,
+                title=notification.title,
+                critical=notification.critical,
+            )
+            state = post(state, notification, self.recipients, self._night, self._preferences.silences)
+        return prune_state(state)
+
+    async def _send_to_address(self, address: tuple[int, int]) -> None:
+        """Send the due notifications of one address in order, to each recipient separately.
+
+        A recipient who has not received a notification gets no later one about the same incident, so a
+        recovery never arrives before its outage. This does not block other incidents or other recipients.
+        """
+        names = await self._recipients(address)
+        blocked = set[tuple[str, str]]()
+        failing = set[str]()
+        for queued in [entry for entry in (await self._current_state()).outbox if entry.to == address]:
+            pending = queued
+            incident = queued.notification.incident
+            if pending.not_before <= self._clock() and not _is_suspended(
+                await self._current_state(), pending
+            ):
+                eligible = [name for name in names if name not in failing and (incident, name) not in blocked]
+                # Drop the entry if its remaining recipients have been removed from the URL.
+                if not set(names) - set(pending.taken_by):
+                    await self._update_outbox(pending, None)
+                pending, failed = await self._send_to_recipients(pending, eligible, names)
+                failing |= failed
+            if incident:
+                blocked |= {(incident, name) for name in names if name not in pending.taken_by}
+
+    async def _send_to_recipients(
+        self, pending: QueuedNotification, eligible: list[str], names: tuple[str, ...]
+    ) -> tuple[QueuedNotification, set[str]]:
+        """Send one notification to the eligible recipients, saving the state after each one.
+
+        Returns:
+            The updated outbox entry, and the recipients for whom sending failed.
+        """
+        failed = set[str]()
+        for name in eligible:
+            if name in pending.taken_by:
+                continue
+            if await self._try_send(pending, name):
+                updated = msgspec.structs.replace(pending, taken_by=(*pending.taken_by, name))
+                await self._update_outbox(
+                    pending, updated if set(names) - set(updated.taken_by) else None, delivered=True
+                )
+                pending = updated
+            else:
+                failed.add(name)
+        if failed:
+            retry = self._schedule_retry(pending)
+            await self._update_outbox(pending, retry)
+            pending = retry or pending
+        return pending, failed
+
+    async def _update_outbox(
+        self, pending: QueuedNotification, replacement: QueuedNotification | None, *, delivered: bool = False
+    ) -> None:
+        async with self._state_lock:
+            state = await self._current_state()
+            outbox = [replacement if entry is pending else entry for entry in state.outbox]
+            state = msgspec.structs.replace(
+                state, outbox=tuple(entry for entry in outbox if entry is not None)
+            )
+            self._state = mark_notified(state, pending) if delivered else state
+            await self._save_if_changed()
+
+    async def _recipients(self, address: tuple[int, int]) -> tuple[str, ...]:
+        person = self.recipients.get(address[0])
+        url_exists = person is not None and address[1] < len(person.urls)
+        return (
+            await asyncio.to_thread(recipients, person.urls[address[1]]) if person and url_exists else ("",)
+        )
+
+    async def _try_send(self, pending: QueuedNotification, recipient: str) -> bool:
+        contact_id, url_index = pending.to
+        person = self.recipients.get(contact_id)
+        if person is None or url_index >= len(person.urls):
+            log.warning(
+                "notification dropped: its address is no longer configured", code=pending.notification.code
+            )
+            return True
+        url = person.urls[url_index]
+        channel = url.partition("://")[0]
+        body = pending.notification.body
+        if self._contacts.support:
+            body += f"\n\n{self._contacts.support}"
+        try:
+            with self._guard_connections(person), send_attempt(self._ca) as attempt:
+                accepted = await self._send(
+                    url, pending.notification.title, body, *([recipient] if recipient else [])
+                )
+            if accepted:
+                self._tried.add(pending.to)
+                if self._logged_failures.pop((pending.to, recipient), None):
+                    log.info("notification delivery resumed", channel=channel)
+                return True
+            reason = attempt.reason or "not accepted"
+        except Exception as error:  # plugins are third-party code, so retry after any exception
+            reason = type(error).__name__
+        if not pending.attempts:  # one message that fails again says nothing about an address that works
+            self._tried.add(pending.to)
+        # Server responses often contain a queue ID or a time, which is not a new cause.
+        cause = re.sub(r"\S*\d\S*", "", reason) or reason
+        if self._logged_failures.get((pending.to, recipient)) != cause:
+            self._logged_failures[pending.to, recipient] = cause
+            log.warning(
+                "notification not delivered",
+                code=pending.notification.code,
+                channel=channel,
+                tries=pending.attempts + 1,
+                why=reason,
+            )
+        return False
+
+    def _guard_connections(self, person: Recipient) -> AbstractContextManager[None]:
+        """Return a context manager that blocks connections to hosts that the settings do not allow."""
+        if isinstance(person, ConsoleContact):
+            return self.destinations.watch(entered=True, unchecked=not person.checked)
+        return self.destinations.watch(entered=False)
+
+    def _schedule_retry(self, pending: QueuedNotification) -> QueuedNotification | None:
+        """Return the entry rescheduled with exponential backoff, or None if its retry period has expired."""
+        now = self._clock()
+        if now - pending.notification.at >= RETRY_PERIOD:
+            log.error(
+                "notification abandoned", code=pending.notification.code, title=pending.notification.title
+            )
+            return None
+        delay = min(INITIAL_RETRY_DELAY * 2 ** min(pending.attempts, 10), MAX_RETRY_DELAY)
+        return msgspec.structs.replace(pending, attempts=pending.attempts + 1, not_before=now + delay)

@@ -1,0 +1,108 @@
+"""The reasons why a citizen does not see a record, and who can do what about each."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from msgspec.structs import replace
+
+from medmost.features.daily_work.patients.schemas import Explanation
+from medmost.features.daily_work.tasks.causes import CAUSES, GROUP_VISIT_ADVICE
+from medmost.i18n.labels import Choices, Label
+
+_CONSENT: Final = Label(
+    "The citizen can consent at your /link address, or on paper through a consent officer."
+)
+_AUTOMATIC: Final = Label("No action is needed. Sending continues automatically.")
+_CORRECTION: Final = Label("An operator asks the clinic to correct the record, which is then sent again.")
+_COPY: Final = Label("The citizen can request the record at the clinic.")
+_ASK_SUPPORT: Final = Label(
+    "Sending is retried. An operator sends the error on the record's page to the system's support."
+)
+_EXPLANATIONS: Final = {
+    **{name: (cause.label, cause.advice) for name, cause in CAUSES.items()},
+    "invalid": (CAUSES["invalid"].label, _CORRECTION),
+    "group_visit": (Label("a group appointment"), GROUP_VISIT_ADVICE),
+    "refused": (CAUSES["refused"].label, _CORRECTION),
+    "conflict": (CAUSES["conflict"].label, Label("An operator decides on the record's page.")),
+    "never_linked": (Label("the policy has never been linked"), _CONSENT),
+    "withdrawn": (Label("the consent was withdrawn"), _CONSENT),
+    "consent_ended": (Label("the consent is no longer valid"), _CONSENT),
+    "link_refused": (Label("the link was rejected"), _CONSENT),
+    "link_waiting": (Label("the link awaits verification in EMIAS"), _AUTOMATIC),
+    "suspended": (Label("a link is suspended"), Label("A consent officer reviews it under “Consents”.")),
+    "paused": (
+        Label("sending is paused, or a safety stop or field hold applies"),
+        Label("An operator can end a pause or safety stop. A shift lead can end a field hold."),
+    ),
+    "waiting": (
+        Label("the rollout stage does not include this record yet"),
+        Label("A shift lead can advance the rollout stage."),
+    ),
+    "coming": (Label("queued for sending"), _AUTOMATIC),
+    "parent": (
+        Label("the policy or another related record must be sent first"),
+        Label("An operator checks why that record is held."),
+    ),
+    "delayed": (Label("a system is not responding"), _AUTOMATIC),
+    "failing": (Label("the system responds to this record with an error"), _ASK_SUPPORT),
+    "failing_correction": (Label("the system responds to the correction with an error"), _ASK_SUPPORT),
+    "registry": (Label("awaiting registration in REMD"), _AUTOMATIC),
+    "no_remd_address": (
+        Label("the REMD address is not configured"),
+        Label("An administrator sets gosuslugi.remd.url in systems.toml, and restarts medmost."),
+    ),
+    "not_final": (
+        Label("the result is preliminary or canceled"),
+        Label("It is sent after the clinic issues a final result."),
+    ),
+    "hidden": (Label("registered in REMD, but Gosuslugi hides this edition"), _COPY),
+    "not_booked": (Label("the visit was not booked through Gosuslugi"), _COPY),
+    "clinic_only": (Label("the channel does not send this record"), _COPY),
+    "not_connected": (Label("the clinic is not connected"), _COPY),
+    "recalled": (
+        Label("canceled while the clinic was not connected"),
+        Label("It is sent only if the clinic issues it again."),
+    ),
+    "horizon": (Label("older than the history horizon"), _COPY),
+    "restricted": (
+        Label("withheld from the patient: restricted by the clinic, or to be communicated in person"),
+        Label("Only the clinic can disclose it. Do not tell the citizen its contents."),
+    ),
+}
+_RESTRICTED_BY_NAME: Final = Label(
+    "withheld from the patient: its title or a row names a test that a doctor must communicate in person"
+)
+VISIBLE_LABELS: Final = Choices(
+    {
+        "yes": Label("visible"),
+        "no": Label("not visible"),
+        "previous": Label("visible, may be outdated"),
+        "notice": Label("correction notice"),
+        "wrong": Label("wrong copy"),
+    }
+)
+
+
+def explanation(code: str, since: float | None = None) -> Explanation:
+    text, advice = ({"ru": label.text("ru"), "en": label.text("en")} for label in _EXPLANATIONS[code])
+    return Explanation(code, text, advice, since)
+
+
+def restricted_by_name(since: float | None) -> Explanation:
+    """Return the explanation `restricted` for a result that has no listed code."""
+    text = {"ru": _RESTRICTED_BY_NAME.text("ru"), "en": _RESTRICTED_BY_NAME.text("en")}
+    return replace(explanation("restricted", since), text=text)
+
+
+def page_of(code: str) -> str:
+    """Return the page on which staff can end a cause, or an empty string if no action is needed."""
+    pages = {
+        "suspended": "/tasks?cause=link",
+        "failing_correction": "/tasks?cause=outdated",
+        "unsigned": "/documents",
+        "paused": "/stages",
+        "waiting": "/stages",
+    }
+    pages |= {"parent": "/tasks?kind=policy", "delayed": "/systems", "no_remd_address": "/systems"}
+    return pages.get(code, f"/tasks?cause={code}" if code in CAUSES else "")

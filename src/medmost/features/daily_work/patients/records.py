@@ -1,0 +1,152 @@
+"""Explains whether the citizen sees each record on Gosuslugi, and why not."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from medmost.app import App
+from medmost.domain.reasons import Reason, reasons_of
+from medmost.domain.record import Side
+from medmost.domain.states import PairState, Presence
+from medmost.domain.visibility import has_delivered_source, shows_outdated_copy, shows_wrong_copy
+from medmost.domain.wait_reasons import WaitReason
+from medmost.features.citizens.citizen import history
+from medmost.features.common.service import coded_value_labels
+from medmost.features.daily_work.patients.choices import explanation, restricted_by_name
+from medmost.features.daily_work.patients.schemas import Explanation, PatientRecord
+from medmost.features.daily_work.status.schemas import Status
+from medmost.features.daily_work.tasks import snapshot
+from medmost.features.daily_work.tasks.causes import is_group_visit
+from medmost.features.daily_work.tasks.grouping import ids_of_held
+from medmost.features.records.pairs.error_texts import declined_text
+from medmost.features.records.pairs.service import pair_line
+from medmost.store.channels import documents
+from medmost.store.records import causes, deliveries
+from medmost.store.records.deliveries import Delivery
+from medmost.store.records.pairs import PairRow
+from medmost.sync.pairs.authorization import visibility_of
+from medmost.sync.pairs.trial_holds import counts_as_in_sync
+from medmost.sync.pairs.working_set import WorkingSet
+
+_DELIVERED: Final = ("both", "registered", "portal_only")
+_BY_CITIZEN_STATE: Final = {"signature": "unsigned", "checked": "conflict", "correcting": "correction_held"}
+
+
+def explain_records(
+    app: App,
+    work: WorkingSet,
+    rows: list[PairRow],
+    status: Status,
+    *,
+    obstacle: Explanation | None,
+    values: bool,
+) -> list[PatientRecord]:
+    """Describe records with the titles, dates and states of the citizen's own page."""
+    found = explain_causes(app, work, rows, status, obstacle)
+    held = causes.of_pairs(work.tx, list(found))
+    last_held_at = max((cause.since or 0.0 for cause in held.values()), default=0.0)
+    all_tasks = snapshot.recent(work.tx, app.engine, after=last_held_at).tasks if held else []
+    tasks = ids_of_held(work.tx, all_tasks, held.values())
+    records = []
+    for row in rows:
+        cause = found[row.pair.id]
+        reasons = visibility_of(work, row).reasons
+        is_named = values and reasons.isdisjoint({Reason.RESTRICTED, Reason.NO_CONSENT})
+        fields = history.readable_fields(app.context, row) if is_named else {}
+        title, date = history.title_and_date(app.context, row.pair.kind, fields)
+        records.append(
+            PatientRecord(
+                record=pair_line(app, row, values),
+                title=title,
+                date=date,
+                visible=_on_display(app, work, row),
+                cause=cause,
+                task=tasks.get(row.pair.id),
+                booking_status=_booking_status(app, row) if is_named else "",
+                declined=declined_text(row.pair, values) if is_named else None,
+            )
+        )
+    return records
+
+
+def _booking_status(app: App, row: PairRow) -> str:
+    kind = app.context.declared_kind(row.pair.kind)
+    copy = row.pair.gosuslugi.current
+    if not kind.is_appointment or copy is None:
+        return ""
+    status = str(copy.get(kind.status_field) or "")
+    label = coded_value_labels(app, kind.name).get(kind.status_field, {}).get(status, status)
+    reason = copy.get(kind.reason_field) if kind.reason_field else None
+    return f"{label}: {reason}" if reason else label
+
+
+def explain_causes(
+    app: App, work: WorkingSet, rows: list[PairRow], status: Status, obstacle: Explanation | None = None
+) -> dict[int, Explanation | None]:
+    """Return why each record is not simply delivered, by pair ID. `obstacle` describes a missing consent."""
+    ids = [row.pair.id for row in rows]
+    described = {record.id: record for record in history.describe(work.tx, app.context, rows, status)}
+    held = causes.of_pairs(work.tx, ids)
+    pending = {delivery.pair: delivery for delivery in deliveries.of_pairs(work.tx, ids).values()}
+
+    def explain(row: PairRow) -> Explanation | None:
+        own = described.get(row.pair.id)
+        reasons = visibility_of(work, row).reasons
+        if hold := held.get(row.pair.id):
+            return explanation("group_visit" if is_group_visit(hold.detail) else hold.cause, hold.since)
+        if reasons & {Reason.NO_CONSENT, Reason.LINK_SUSPENDED}:
+            return obstacle or explanation(
+                "suspended" if Reason.LINK_SUSPENDED in reasons else "consent_ended"
+            )
+        if Reason.RESTRICTED in reasons and _is_restricted_by_name(app, row):
+            return restricted_by_name(row.observed_at.get("emias"))
+        if excluded := reasons & {Reason.RESTRICTED, Reason.HORIZON}:
+            return explanation(max(excluded).value, row.observed_at.get("emias"))
+        return _delivery_cause(row, own.state if own else "coming", pending.get(row.pair.id), status)
+
+    return {row.pair.id: explain(row) for row in rows}
+
+
+def _is_restricted_by_name(app: App, row: PairRow) -> bool:
+    doc = row.pair.emias.doc
+    return doc is not None and app.context.mappings[row.pair.kind].read(Side.EMIAS, doc).is_restricted_by_name
+
+
+def _delivery_cause(
+    row: PairRow, state: str, delivery: Delivery | None, status: Status
+) -> Explanation | None:
+    if state in _DELIVERED:
+        return None
+    code = _BY_CITIZEN_STATE.get(state, state)
+    if delivery is None:
+        return explanation(code, row.observed_at.get("emias"))
+    is_failing = delivery.side in row.pair.failures and status.systems[delivery.side].reachable
+    if delivery.is_failed:
+        code = "dead"
+    elif code == "coming" and delivery.reason.startswith((WaitReason.PARENT, WaitReason.PREVIOUS_HOLDER)):
+        code = "parent"
+    elif code in ("coming", "delayed") and is_failing:
+        code = "failing"
+    elif code == "registry" and "remd" in status.channels_without_address:
+        code = "no_remd_address"
+    return explanation(code, delivery.first_at)
+
+
+def _on_display(app: App, work: WorkingSet, row: PairRow) -> str:
+    pair = row.pair
+    reasons = reasons_of(pair)
+    if pair.gosuslugi.presence != Presence.HERE or Reason.WITHDRAWN_BY_HAND in reasons:
+        return "no"
+    edition = app.context.kind(pair.kind).sole_writer_sides and documents.registered_edition(work.tx, pair.id)
+    if edition and app.drafts.catalog(work.tx).is_shown(edition) is False:
+        return "no"
+    if shows_wrong_copy(pair, row.state, row.behind):
+        return "wrong"
+    if Reason.CORRECTION_HELD in reasons:
+        return "notice"
+    if counts_as_in_sync(work, row):
+        return "yes"
+    # Without a consent, medmost does not follow every change, so it cannot vouch for the copy.
+    is_unknown = row.state == PairState.NO_CONSENT and not has_delivered_source(pair)
+    is_outdated = shows_outdated_copy(pair, app.context.kind_for(pair), row.state, row.behind)
+    return "previous" if is_outdated or is_unknown else "yes"

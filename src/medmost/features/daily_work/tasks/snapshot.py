@@ -1,0 +1,57 @@
+"""The latest grouping of tasks, which the metrics, the menu, the overview and the patient page share.
+
+Grouping reads an index entry for every item. The more items there are, the longer its result is reused, so
+the work per second grows neither with the held records nor with the number of open pages.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Final, NamedTuple
+from weakref import WeakKeyDictionary
+
+from medmost.domain.record import Side
+from medmost.features.daily_work.tasks import grouping
+from medmost.features.daily_work.tasks.grouping import TaskGroups
+from medmost.features.daily_work.tasks.schemas import TaskCounts
+from medmost.store.records import outdated_copies
+from medmost.store.transaction import Transaction
+
+if TYPE_CHECKING:  # `medmost status` starts without importing the engine
+    from medmost.sync.engine.engine import Engine
+
+ITEMS_PER_SECOND = 1000
+"""A snapshot is reused for one second per this many items. With fewer items, it is never reused."""
+MAX_AGE_SECONDS: Final = 600
+
+
+class TaskSnapshot(NamedTuple):
+    """All open and waiting tasks at one time. Callers must not modify them."""
+
+    tasks: list[TaskGroups]
+    counts: TaskCounts
+    taken_at: float
+    expires_at: float
+
+
+_latest: WeakKeyDictionary[Engine, TaskSnapshot] = WeakKeyDictionary()
+
+
+def take(tx: Transaction, engine: Engine) -> TaskSnapshot:
+    """Group the tasks now. The task pages call this, so the menu agrees with them after an action."""
+    now = engine.context.clock.now()
+    tasks = grouping.current(tx, engine.context.mappings, now)
+    personal_kinds = [name for name in engine.context.mappings if engine.context.kind(name).personal]
+    outdated = outdated_copies.count(tx, personal_kinds, now, is_reachable=engine.reachable[Side.GOSUSLUGI])
+    item_count = outdated + sum(group.size for task in tasks for group in task.groups)
+    expires_at = now + min(item_count // ITEMS_PER_SECOND, MAX_AGE_SECONDS)
+    snapshot = TaskSnapshot(tasks, grouping.counts(tx, tasks, now, outdated), now, expires_at)
+    _latest[engine] = snapshot
+    return snapshot
+
+
+def recent(tx: Transaction, engine: Engine, *, after: float = 0.0) -> TaskSnapshot:
+    """Return the latest snapshot, or a new one if it has expired or was not taken `after` a time."""
+    latest = _latest.get(engine)
+    if latest is not None and after < latest.taken_at <= engine.context.clock.now() < latest.expires_at:
+        return latest
+    return take(tx, engine)

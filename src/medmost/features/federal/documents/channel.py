@@ -1,0 +1,318 @@
+"""The `remd` channel, which delivers a record to Gosuslugi as a signed document registered in РЭМД.
+
+A document is not sent until both the doctor and the organization have signed it. The doctor signs through the
+program configured in `doctor_command`, or manually with `medmost documents sign`. РЭМД reports the result
+asynchronously; see `remd.callbacks`.
+"""
+
+# ruff: noqa: ARG002  # РЭМД has no change feed because medmost is the only writer
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator, Sequence
+from contextlib import suppress
+from functools import partial
+
+import structlog
+
+from medmost.domain.errors import Fatal, Refused, Stale, Transient
+from medmost.domain.record import Doc, Observation, Side
+from medmost.domain.routes import RouteName
+from medmost.domain.states import DocumentState
+from medmost.domain.wait_reasons import TEMPLATE_ERROR, WaitReason
+from medmost.features.federal.documents import signing_queue, template_errors
+from medmost.features.federal.documents.cda.parse import organization_and_patient
+from medmost.features.federal.documents.drafts import DraftBuilder
+from medmost.features.federal.documents.imported import WrongPatient, check_file, import_signed_file
+from medmost.features.federal.documents.remd import blocked_organizations, outcomes
+from medmost.features.federal.documents.remd.outcomes import RegisteredRecords, as_observation
+from medmost.features.federal.documents.remd.reconcile import RegistryComparison
+from medmost.features.federal.documents.remd.registration import Registration
+from medmost.features.federal.documents.retry_rejected import RejectedRecords
+from medmost.store.channels import documents
+from medmost.store.channels.documents import StoredDocument
+from medmost.store.database import Database
+from medmost.store.records.pairs import PairRow
+from medmost.store.transaction import Transaction
+from medmost.sync.pairs.context import Context
+from medmost.systems.channels import RegistryDifference
+from medmost.systems.contract import Accepted, Cursor, HandsOverDocuments, Page, Unready, Write
+from medmost.systems.route_calls import calling
+from medmost.systems.signing.signer import Signer, request_doctor_signature
+from medmost.translation import Message
+from medmost.translation import gettext as _
+
+log = structlog.get_logger()
+SIGNATURE_POLL_SECONDS = 300.0
+"""Seconds between polls for the doctor's signature."""
+MAX_WAIT_SECONDS = 3600.0
+"""The maximum length of one wait, in seconds. A longer `patience` timeout is split into several waits."""
+
+
+class RemdChannel:
+    """A `medmost.systems.channels.KindChannel` backed by the signing queue and РЭМД."""
+
+    def __init__(
+        self,
+        context: Context,
+        database: Database,
+        drafts: DraftBuilder,
+        signer: Signer,
+        *,
+        doctor_command: Sequence[str] = (),
+        registration: Registration | None = None,
+        emias: HandsOverDocuments | None = None,
+        gost_only: bool = False,
+    ) -> None:
+        """Create the channel. Pass `emias` if EMIAS creates the documents and collects the signatures."""
+        self._context = context
+        self._database = database
+        self._drafts = drafts
+        self._signer = signer
+        self._doctor_command = doctor_command
+        self._registration = registration
+        self._emias = emias
+        self._gost_only = gost_only
+        self._registered = RegisteredRecords(context, database)
+        self._rejected = RejectedRecords(context, database, drafts)
+        self._logged_errors: set[str] = set()
+
+    async def changes(self, kind: str, cursor: Cursor | None) -> AsyncIterator[Page]:
+        """Yield one empty page to complete the polling cycle.
+
+        Before that, retry rejected records whose document has changed, and search for lost РЭМД responses.
+        """
+        if self._emias is None:
+            await self._rejected.retry_changed(kind)
+        if self._registration is not None:
+            await self._registration.search_unconfirmed(kind)
+        yield Page((), {})
+
+    def everything(self, kind: str) -> AsyncIterator[Page]:
+        return self._registered.everything(kind)
+
+    async def read(self, kind: str, ref: str) -> Observation | None:
+        return await self._registered.read(kind, ref)
+
+    async def find(
+        self, kind: str, *, origin: str | None = None, natural: Doc | None = None
+    ) -> list[Observation]:
+        observation = await self._registered.find_by_origin(kind, origin) if origin else None
+        return [observation] if observation is not None else []
+
+    async def delete(self, kind: str, ref: str, expected: int, key: str) -> Observation:
+        raise cannot_cancel_error()
+
+    async def write(self, write: Write) -> Observation | Accepted | Unready:
+        """Create or load the document file, collect the signatures and submit it.
+
+        Errors from `signing_queue.get_or_create_document`, the signer and РЭМД propagate to the caller.
+        """
+        if self._emias is not None:
+            return await self._write_from_emias(self._emias, write)
+        self._check_certificate()
+        document = await self._document_for(write)
+        if document is None and write.ref is not None:
+            raise cannot_cancel_error()
+        if document is None:
+            return Unready(WaitReason.FINAL)
+        if document.contents.by_doctor is None:
+            signed = await self._sign_with_command(document)
+            if isinstance(signed, Unready):
+                return signed
+            document = signed
+        return await self._countersign_and_submit(document, write)
+
+    async def _document_for(self, write: Write) -> StoredDocument | None:
+        """Create or load the document of a write, and report an error in its template."""
+        create = partial(
+            signing_queue.get_or_create_document, context=self._context, drafts=self._drafts, write=write
+        )
+        try:
+            return await self._database.write(create)
+        except Fatal as error:
+            if error.code != TEMPLATE_ERROR:
+                raise
+            error.explanation = (error.code, error.en)
+            if error.en not in self._logged_errors:
+                self._logged_errors.add(error.en)
+                log.error("a document template fails, so its records wait", code=error.code, why=error.en)
+            save = partial(template_errors.save, kind=write.kind, message=Message.of(error))
+            await self._database.write(save)
+            raise
+
+    async def _write_from_emias(
+        self, emias: HandsOverDocuments, write: Write
+    ) -> Observation | Accepted | Unready:
+        """Fetch the record's signed file from EMIAS and submit it."""
+
+        def load(tx: Transaction) -> tuple[PairRow, StoredDocument | None]:
+            row = signing_queue.row_of(tx, self._context, write)
+            versions = documents.of_pair(tx, self._context.cipher, row.pair.id)
+            return row, signing_queue.latest_unconfirmed(versions)
+
+        row, document = await self._database.read(load)
+        if document is None:
+            signed = await emias.signed_file(write.kind, row.pair.emias.ref or "")
+            if signed is not None:
+                checked = await asyncio.to_thread(check_file, signed, gost_only=self._gost_only)
+                import_file = partial(
+                    import_signed_file, context=self._context, drafts=self._drafts, row=row, checked=checked
+                )
+                try:
+                    imported = await self._database.write(import_file)
+                except WrongPatient:  # a response about the wrong record quarantines the pair
+                    return Observation(
+                        side=Side.GOSUSLUGI, kind=write.kind, ref="", version=0, doc=None, origin=""
+                    )
+                if isinstance(imported, Refused):
+                    raise imported
+                document = imported
+        if document is None:
+            return Unready(WaitReason.SIGNATURE, SIGNATURE_POLL_SECONDS)
+        return await self._countersign_and_submit(document, write)
+
+    async def _countersign_and_submit(
+        self, document: StoredDocument, write: Write
+    ) -> Observation | Accepted | Unready:
+        """Add the organization's signature to a document that the doctor has signed, and submit it."""
+        if document.contents.by_organization is None:
+            signature = await self._signer.sign_cms(document.contents.file)
+            document = await self._database.write(
+                partial(
+                    signing_queue.add_organization_signature,
+                    context=self._context,
+                    document=document,
+                    by_organization=signature,
+                )
+            )
+        if self._registration is None:
+            return Unready(WaitReason.REGISTRY)
+        return await self._submit(self._registration, document, write)
+
+    async def compare_with_register(self, kind: str) -> list[RegistryDifference]:
+        """Return the documents that РЭМД has lost, and those that it has but medmost did not send."""
+        if self._registration is None:
+            return []
+        check = RegistryComparison(self._context, self._database, self._registration.remd)
+        return await check.compare(kind, self._drafts.editions_of(kind))
+
+    async def register_again(self, kind: str, ref: str) -> bool:
+        """Resubmit a document that РЭМД has lost. Return False if its file is withheld."""
+        document = await self._registered.document(kind, int(ref))
+        if self._registration is None or document is None:
+            return False
+        with suppress(Stale):
+            await self._registration.resubmit(document)
+            return True
+        return False
+
+    async def close(self) -> None:
+        if self._registration is not None:
+            await self._registration.remd.close()
+
+    async def _submit(
+        self, registration: Registration, document: StoredDocument, write: Write
+    ) -> Observation | Accepted | Unready:
+        """Register a document in РЭМД.
+
+        An unconfirmed document from an earlier attempt is resolved first: search РЭМД for it, and resend it
+        if it is not there. The record's current contents can only follow as the next version.
+        """
+        timeout_seconds = registration.remd.settings.patience
+        unconfirmed = document.state is DocumentState.SENT
+        outdated = unconfirmed and document.contents.record != write.doc
+        remaining_seconds = document.changed_at + timeout_seconds - self._context.clock.now()
+        if unconfirmed and document.contents.taken and remaining_seconds > 0:
+            if not outdated:
+                update_key = partial(
+                    outcomes.update_write_key, context=self._context, document=document, write=write
+                )
+                await self._database.write(update_key)
+            return _wait_for_registry(remaining_seconds, outdated=outdated)
+        response = await registration.find_document(document) if unconfirmed else None
+        if response is None:
+            reserve_attempt = partial(
+                blocked_organizations.reserve_probe,
+                organization=organization_and_patient(document.contents.file)[0],
+                now=self._context.clock.now(),
+            )
+            if await self._database.read(blocked_organizations.active_blocks) and (
+                wait_seconds := await self._database.write(reserve_attempt)
+            ):
+                return Unready(WaitReason.ORGANIZATION, wait_seconds)
+            response = await registration.submit_document(document, None if outdated else write)
+        record_response = partial(
+            outcomes.store_response, context=self._context, document=document, response=response
+        )
+        updated = await self._database.write(record_response)
+        if response.what == "taken":
+            return _wait_for_registry(timeout_seconds, outdated=outdated)
+        if response.what == "stopped":
+            return Unready(WaitReason.ORGANIZATION, blocked_organizations.FIRST_PROBE_SECONDS)
+        if outdated and response.what == "registered":
+            raise Stale("MM-SYS-STALE", _("REMD has a newer document"))
+        if outdated:
+            return Unready(WaitReason.REGISTRY, 1.0)
+        if response.error is not None:
+            raise response.error
+        return as_observation(updated or document)
+
+    async def _sign_with_command(self, document: StoredDocument) -> StoredDocument | Unready:
+        """Request the doctor's signature from `doctor_command`, or return the reason to wait for it."""
+        if not self._doctor_command:
+            return Unready(WaitReason.SIGNATURE)
+        contents = document.contents
+        try:
+            with calling(RouteName.SIGNER):
+                signature = await request_doctor_signature(
+                    self._doctor_command, contents.file, contents.doctor
+                )
+        except (Fatal, Transient) as error:
+            error.explanation = (error.code, error.en)  # only this text has the program's output
+            raise
+        if signature is None:
+            return Unready(WaitReason.SIGNATURE, SIGNATURE_POLL_SECONDS)
+        try:
+            signed = await signing_queue.sign(
+                self._database,
+                self._context,
+                document,
+                signature,
+                "doctor_command",
+                drafts=self._drafts,
+                gost_only=self._gost_only,
+            )
+        except Fatal as error:
+            if error.code != "MM-DOC-CHANGED":
+                raise
+            signed = None
+        return signed or Unready(WaitReason.SIGNATURE, 1.0)  # the next attempt generates a new file
+
+    def _check_certificate(self) -> None:
+        """Raise Transient if the organization cannot countersign, so that no doctor signs in vain."""
+        days_left = self._signer.certificate_days()
+        if days_left is not None and days_left < 0:
+            raise Transient(
+                "MM-SYS-SIGNER",
+                _("the organization's certificate has expired; replace it"),
+                retry_after=SIGNATURE_POLL_SECONDS,
+                arrived=False,
+            )
+
+
+def _wait_for_registry(seconds: float, *, outdated: bool) -> Accepted | Unready:
+    """Return a result that waits for the response from РЭМД.
+
+    `outdated` means that the pending response is for an older document, which must be resolved first.
+    """
+    seconds = min(seconds, MAX_WAIT_SECONDS)
+    return Unready(WaitReason.REGISTRY, seconds) if outdated else Accepted(seconds)
+
+
+def cannot_cancel_error() -> Refused:
+    """Return the error for a document that stays registered although its record is canceled or deleted."""
+    message = _(
+        "the document is registered, but its record was canceled or deleted; contact the REMD operator"
+    )
+    return Refused("MM-DOC-CANCEL", message, said="MM-DOC-CANCEL", reason=message.ru)

@@ -1,0 +1,440 @@
+"""Build the document file for a record: load the related data from the database and render a template."""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Iterable, Mapping, Sequence
+from contextlib import suppress
+from datetime import date, datetime
+from enum import Enum, auto
+from typing import Final
+
+import msgspec
+
+from medmost.domain.errors import Fatal, Refused
+from medmost.domain.kinds import Kind
+from medmost.domain.reasons import Reason, reasons_of
+from medmost.domain.record import Doc, Fields, Side
+from medmost.domain.values.moscow_time import MOSCOW
+from medmost.features.federal.documents.cda.coder import ClinicCodes, UncodedValue
+from medmost.features.federal.documents.cda.editions import Edition, builtin_editions, edition_of
+from medmost.features.federal.documents.cda.parse import creation_time
+from medmost.features.federal.documents.cda.render import DataProblem, as_time, codes_used, render
+from medmost.features.federal.documents.cda.source import TemplateInput
+from medmost.features.federal.documents.cda.template_data import (
+    DocumentNumber,
+    PolicyHolder,
+    document_data,
+    document_titles,
+    parent_oid,
+)
+from medmost.features.federal.documents.cda.times import parse_timestamp
+from medmost.features.federal.documents.dictionaries.loader import DictionaryCache
+from medmost.features.federal.documents.dictionaries.model import Dictionary
+from medmost.features.federal.documents.dictionaries.own_codes import OwnCodes
+from medmost.features.federal.documents.edition_choice import (
+    KINDS_OF_DOCUMENTS,
+    SHOWN_ON_PORTAL,
+    EditionCatalog,
+)
+from medmost.mapping.local_codes import report_codes, row_codes
+from medmost.store.channels import documents
+from medmost.store.records import pairs, patients
+from medmost.store.records.pairs import PairRow
+from medmost.store.transaction import Transaction
+from medmost.sync.pairs.context import Context
+from medmost.systems.fhir.normalize.participants import has_several_posts
+from medmost.translation import Message, join
+from medmost.translation import gettext as _
+
+EDITIONS: Final[Mapping[str, Sequence[str]]] = {
+    "result": ("186", "174", "110", "75"),
+    "vaccination": ("170",),
+}
+"""The built-in editions for each data type, newest first. The settings can specify others."""
+_PREVIOUS_EDITIONS: Final = ("75", "110")
+"""Older editions, which are used only if the newer ones are hidden from citizens or cannot be registered."""
+_VACCINATION_EDITION: Final = "170"
+_CHOOSE_ANOTHER_EDITION: Final = _("Choose another one in gosuslugi.remd.editions")
+
+SIGNER_ROLES_OID: Final = "1.2.643.5.1.13.13.99.2.368"
+"""The OID of the dictionary of signer roles."""
+_DOCTOR_NAME_FIELDS: Final = ("doctor_last_name", "doctor_first_name", "doctor_patronymic")
+
+
+class Wording(Enum):
+    """The templates that render a draft. The released ones serve only to recognize files of 0.10.0."""
+
+    CURRENT = auto()
+    RELEASED = auto()
+    RELEASED_BUILTIN = auto()
+
+
+class Draft(msgspec.Struct, frozen=True):
+    """A record's rendered file or its validation errors. `doctor` is the СНИЛС of the required signer."""
+
+    edition: str
+    number: DocumentNumber
+    body: bytes
+    doctor: str
+    doctor_name: str
+    problems: tuple[DataProblem, ...]
+    ready: bool  # the record is final, so its document can be signed
+    cancels: bool  # this version cancels a registered document
+    clinic: str = ""  # the OID of the record's clinic or branch
+    uncoded: tuple[UncodedValue, ...] = ()
+    used: TemplateInput = TemplateInput()
+
+
+class DraftBuilder:
+    """A builder of document files for the editions configured in this installation.
+
+    Args:
+        systems: A mapping from an organization's OID to its system number.
+        samples: Whether the simulator's sample dictionaries may be used.
+        own_codes: The official codes for the clinics' own codes and spellings.
+    """
+
+    def __init__(
+        self,
+        context: Context,
+        editions: Mapping[str, Edition],
+        chosen: Mapping[str, Sequence[str]] | None = None,
+        systems: Mapping[str, str] | None = None,
+        *,
+        samples: bool = True,
+        own_codes: OwnCodes | None = None,
+    ) -> None:
+        self.dictionary_cache = DictionaryCache()
+        self.editions = editions
+        self.own_codes = own_codes or OwnCodes()
+        self._context = context
+        self._systems = systems or {}
+        self._configured = dict(chosen or {})
+        # Custom templates were written for the newest editions, and switching would silently bypass them.
+        customized = not all(edition.is_builtin for edition in editions.values())
+        self._numbers_by_kind = {
+            kind: tuple(number for number in numbers if not (customized and number in _PREVIOUS_EDITIONS))
+            for kind, numbers in EDITIONS.items()
+        } | self._configured
+        self._allow_samples = samples
+        for edition in editions.values():
+            if not edition.is_builtin:  # report errors in custom templates at startup
+                codes_used(edition)
+
+    def check_editions(self, tx: Transaction, kinds: Iterable[str]) -> None:
+        """Verify that the editions for these data types can be registered today.
+
+        Raises:
+            Fatal MM-DOC-EDITION: An edition has no template, has expired, or is not listed in the official
+                dictionary of editions.
+        """
+        for kind in kinds:
+            catalog = self.catalog(tx)
+            today = self._time(None).date()
+            in_use = [edition.number for edition in self.in_use(tx, kind)]
+            for number in self._configured.get(kind, in_use):
+                if obstacle := catalog.rejection_reason(number, today):
+                    raise _edition_error(number, obstacle, self._edition_advice(number, catalog, today))
+
+    def _edition_advice(self, number: str, catalog: EditionCatalog, day: date) -> Message:
+        """Return what to do about an edition that РЭМД would reject on `day`."""
+        rejected = self.editions[number]
+        has_alternative = any(
+            (other.kind, other.when) == (rejected.kind, rejected.when)
+            and catalog.rejection_reason(other.number, day) is None
+            for other in self.editions.values()
+        )
+        if has_alternative:
+            return _CHOOSE_ANOTHER_EDITION
+        if number == _VACCINATION_EDITION:
+            cause = _(
+                "REMD accepts no vaccination until a template is added for edition 220, which citizens see"
+            )
+        else:
+            cause = _("medmost has no template for another edition that REMD accepts")
+        return _(
+            '{cause}. To send the other data types meanwhile, set {kind} = "none" under gosuslugi.channels'
+        ).format(cause=cause, kind=rejected.kind)
+
+    def catalog(self, tx: Transaction) -> EditionCatalog:
+        """Return the official status of the editions."""
+        return EditionCatalog.of(self._dictionaries(tx, (KINDS_OF_DOCUMENTS, SHOWN_ON_PORTAL)))
+
+    def in_use(self, tx: Transaction, kind: str) -> list[Edition]:
+        """Return the editions that new documents of this data type get today."""
+        today = self._time(None).date()
+        chosen = (self._edition(tx, kind, dict(edition.when), today) for edition in self._candidates(kind))
+        return list({edition.number: edition for edition in chosen if edition is not None}.values())
+
+    def editions_of(self, kind: str) -> Sequence[str]:
+        """Return the edition numbers configured for a data type."""
+        return self._numbers_by_kind.get(kind, ())
+
+    def templates_digest(self) -> str:
+        """Return a hash of the templates, and of the settings that choose and fill them."""
+        files = [(number, edition.files.digest) for number, edition in self.editions.items()]
+        return hashlib.sha256(repr((files, self._numbers_by_kind, self._systems)).encode()).hexdigest()
+
+    def _candidates(self, kind: str) -> list[Edition]:
+        """Return the editions of a data type. Raise Fatal MM-DOC-EDITION if one has no template."""
+        for number in self.editions_of(kind):
+            if number not in self.editions:
+                raise _edition_error(number, _("it has no template"), _CHOOSE_ANOTHER_EDITION)
+        return [self.editions[number] for number in self.editions_of(kind)]
+
+    def was_valid(self, tx: Transaction, number: str, created_at: float) -> bool:
+        """Return whether РЭМД accepts an edition for a document of this date, in UTC seconds."""
+        return self.catalog(tx).rejection_reason(number, self._time(created_at).date()) is None
+
+    def _dictionaries(self, tx: Transaction, oids: Iterable[str]) -> dict[str, Dictionary]:
+        loaded = self.dictionary_cache.get_many(tx, oids)
+        return {oid: item for oid, item in loaded.items() if self._allow_samples or not item.sample}
+
+    def _time(self, timestamp: float | None) -> datetime:
+        return datetime.fromtimestamp(self._context.clock.now() if timestamp is None else timestamp, MOSCOW)
+
+    def _edition(
+        self, tx: Transaction, kind: str, fields: Fields, day: date, previous: str | None = None
+    ) -> Edition | None:
+        """Return the edition for a record, or None if none applies.
+
+        An explicit setting is followed in its own order. Otherwise, a registered document stays in its
+        `previous` edition while that is valid, and a new document gets the best edition in the catalog.
+        """
+        editions = self._candidates(kind)
+        if kind in self._configured:
+            return edition_of(editions, kind, fields)
+        catalog = self.catalog(tx)
+        candidates = [
+            edition
+            for edition in editions
+            if edition.applies_to(kind, fields)
+            and (edition.number not in _PREVIOUS_EDITIONS or self._is_usable(tx, edition))
+        ]
+        for edition in candidates:
+            if edition.number == previous and catalog.rejection_reason(edition.number, day) is None:
+                return edition
+        return catalog.best(candidates, day)
+
+    def _is_usable(self, tx: Transaction, edition: Edition) -> bool:
+        """Return whether all dictionaries of an edition are loaded."""
+        oids = set(codes_used(edition))
+        return oids == set(self._dictionaries(tx, oids))
+
+    def time_of(self, row: PairRow, edition: Edition) -> str:
+        """Return the time of the study or vaccination, in CDA format."""
+        doc = row.pair.emias.doc
+        fields = self._context.mappings[row.pair.kind].read(Side.EMIAS, doc).fields if doc is not None else {}
+        return as_time(fields.get(edition.at))
+
+    def build(
+        self,
+        tx: Transaction,
+        row: PairRow,
+        version: int,
+        sent_fields: Fields | None = None,
+        created_at: float | None = None,
+        *,
+        signed_edition: str | None = None,
+        wording: Wording = Wording.CURRENT,
+    ) -> Draft:
+        """Render the file for the current EMIAS version of a record.
+
+        Args:
+            sent_fields: The field values that are being sent. They override the values read from EMIAS.
+            created_at: The date of the document, in UTC seconds. The default is the current time.
+            signed_edition: The edition in which a doctor has already signed this version. It is used while
+                it is valid, whatever the settings are.
+
+        Raises:
+            Refused MM-DOC-NONE: No edition applies to the record, or its contents are not stored.
+        """
+        context = self._context
+        kind = row.pair.kind
+        doc = row.pair.emias.doc
+        if doc is None:
+            raise _no_document_error(_("the patient is not linked, or the record was deleted"))
+        reading = context.stored_form(row.pair, Side.EMIAS, context.mappings[kind].read(Side.EMIAS, doc))
+        record = reading.fields | (sent_fields or {})
+        created = self._time(created_at)
+        registered = documents.registered_edition(tx, row.pair.id) if version > 1 else None
+        edition = self.editions.get(signed_edition or "")
+        if not (
+            edition is not None
+            and edition.applies_to(kind, record)
+            and self.was_valid(tx, edition.number, created.timestamp())
+        ):
+            edition = self._edition(tx, kind, record, created.date(), registered)
+        if edition is None:
+            deciding = {
+                name for number in self.editions_of(kind) for name in dict(self.editions[number].when)
+            }
+            if empty := sorted(name for name in deciding if record.get(name) is None):
+                title = context.kind(kind).field_title(empty[0])
+                raise missing_data_error(
+                    [DataProblem(empty[0], *join(": ", (title, _("the value is missing"))))]
+                )
+            raise _no_document_error(_("no edition applies to it"))
+        if wording is Wording.RELEASED_BUILTIN:
+            edition = builtin_editions().get(edition.number, edition)
+        number = DocumentNumber(str(row.pair.id), version)
+        data = document_data(
+            edition,
+            record,
+            self.holder(tx, row),
+            organization=self._load_organization(tx, record),
+            number=number,
+            systems=self._systems,
+            created=created,
+        )
+        dictionaries = self._dictionaries(tx, codes_used(edition))
+        clinic = str(record.get("organization_oid") or "")
+        clinic_codes = ClinicCodes(
+            self.own_codes.of_clinic(clinic), _foreign_codes(doc, record, reading.fields)
+        )
+        titles = document_titles(self._kinds(), kind)
+        as_released = wording is not Wording.CURRENT
+        rendered = render(edition, data, dictionaries, titles, clinic_codes, as_released=as_released)
+        problems = _with_reason_for_post(rendered.problems, doc, record) or self._date_errors(
+            tx, edition, rendered.body
+        )
+        doctor = " ".join(str(record[name]) for name in _DOCTOR_NAME_FIELDS if record.get(name))
+        return Draft(
+            edition=edition.number,
+            number=number,
+            body=b"" if problems else rendered.body,
+            doctor=str(record.get("doctor_snils") or ""),
+            doctor_name=doctor,
+            problems=problems,
+            ready=edition.is_ready(record),
+            cancels=edition.cancels(record),
+            clinic=clinic,
+            uncoded=rendered.uncoded,
+            used=rendered.used,
+        )
+
+    def _date_errors(self, tx: Transaction, edition: Edition, file: bytes) -> tuple[DataProblem, ...]:
+        """Return the reason why РЭМД would reject the file's date. A custom template can write any date."""
+        created = parse_timestamp(creation_time(file))
+        if created is None:
+            return (DataProblem("", *_("the document date (effectiveTime) has no time or time zone")),)
+        if obstacle := self.catalog(tx).rejection_reason(edition.number, created.date()):
+            return (
+                DataProblem(
+                    "",
+                    *_("edition {number} cannot be used for this date: {obstacle}").format(
+                        number=edition.number, obstacle=obstacle
+                    ),
+                ),
+            )
+        return ()
+
+    def previews(self, tx: Transaction, ids: Iterable[int]) -> dict[int, Draft]:
+        """Render the documents of these pairs without storing them.
+
+        Records that are restricted, are not final yet or have no edition are omitted.
+        """
+        drafts = {}
+        for id_, row in self._context.load_pairs(tx, ids).items():
+            if Reason.RESTRICTED in reasons_of(row.pair):
+                continue
+            with suppress(Refused):
+                draft = self.build(tx, row, 1)
+                if draft.ready:
+                    drafts[id_] = draft
+        return drafts
+
+    def validate_pairs(self, tx: Transaction, ids: Iterable[int]) -> dict[int, tuple[DataProblem, ...]]:
+        """Return the validation errors of the `previews` of these pairs."""
+        return {id_: draft.problems for id_, draft in self.previews(tx, ids).items()}
+
+    def _kinds(self) -> dict[str, Kind]:
+        return {name: mapping.kind for name, mapping in self._context.mappings.items()}
+
+    def holder(self, tx: Transaction, row: PairRow) -> PolicyHolder:
+        """Return the patient's current policy. The record itself may refer to a previous policy."""
+        context = self._context
+        patient = row.patient_index
+        if patient is None:
+            return PolicyHolder("", {})
+        indexes = [patient, *sorted(patients.group(tx, patient) - {patient})]
+        for index in indexes:
+            for policy in context.load_pairs(tx, pairs.ids_of_patient(tx, index, ["policy"])).values():
+                if not policy.pair.closed and policy.pair.emias.current is not None:
+                    return PolicyHolder(str(policy.pair.id), policy.pair.emias.current)
+        return PolicyHolder("", {})
+
+    def _load_organization(self, tx: Transaction, record: Fields) -> Fields | None:
+        """Return the parent organization, or else the subdivision, which has the same identifiers."""
+        oid = record.get("organization_oid")
+        return load_organization(tx, self._context, parent_oid(oid)) or load_organization(
+            tx, self._context, oid
+        )
+
+
+def load_organization(tx: Transaction, context: Context, oid: str | None) -> Fields | None:
+    """Return the fields of the organization or subdivision with this OID, or None if it is unknown."""
+    kind = "organization"
+    key = context.key_index(context.kind(kind), {"oid": oid}) if kind in context.mappings else None
+    ids = pairs.ids_by_keys(tx, kind, [key]).get(key, []) if key else []
+    rows = context.load_pairs(tx, ids).values()
+    return next((row.pair.emias.current for row in rows if row.pair.emias.current is not None), None)
+
+
+def _foreign_codes(doc: Doc, record: Fields, read: Fields) -> dict[str, list[str]]:
+    """Return the codes of a FHIR result and of its rows, by the path of the field that they stand for.
+
+    Args:
+        record: The fields of the document.
+        read: The fields that were read from `doc`. Its rows are matched by position, so a row that is sent
+            with another name gets no codes.
+    """
+    found = {"record.study_code": report_codes(doc)}
+    codes_by_row = row_codes(doc)
+    read_rows = read.get("observations") or ()
+    if len(codes_by_row) != len(read_rows):
+        return found
+    rows = zip(record.get("observations") or (), read_rows, codes_by_row, strict=False)
+    for index, (row, read_row, codes) in enumerate(rows):
+        if row.get("name") == read_row.get("name"):
+            found[f"record.observations[{index}].code"] = codes
+    return found
+
+
+def _with_reason_for_post(
+    problems: tuple[DataProblem, ...], doc: Doc, record: Fields
+) -> tuple[DataProblem, ...]:
+    """Explain that a FHIR doctor's position is missing because there are several."""
+    if not problems or record.get("doctor_post") or not has_several_posts(doc):
+        return problems
+    reason = _(
+        "the doctor has several positions, and the record's clinic does not decide between them; refer to "
+        "the PractitionerRole instead of the Practitioner"
+    )
+    return tuple(
+        DataProblem(item.field, *reason) if item.field == "doctor_post" else item for item in problems
+    )
+
+
+def _edition_error(number: str, reason: Message, advice: Message) -> Fatal:
+    message = _("edition {number} cannot be used: {reason}. {advice}")
+    return Fatal("MM-DOC-EDITION", message.format(number=number, reason=reason, advice=advice))
+
+
+def _no_document_error(message: Message) -> Refused:
+    code = "MM-DOC-NONE"
+    message = _("cannot create a document from this record: {reason}").format(reason=message)
+    return Refused(code, message, said=code, reason=message.ru)
+
+
+def missing_data_error(lacks: Sequence[DataProblem]) -> Refused:
+    """Return the error that lists a record's validation errors."""
+    code = "MM-DOC-FIELD"
+    problems = join("; ", lacks)
+    return Refused(
+        code,
+        _("cannot create the document. {problems}").format(problems=problems),
+        said=code,
+        reason=problems.ru,
+    )

@@ -1,0 +1,174 @@
+"""Import documents that were created and signed in EMIAS."""
+
+from __future__ import annotations
+
+import re
+
+import msgspec
+
+from medmost.domain.errors import Refused
+from medmost.domain.states import DocumentState
+from medmost.features.federal.documents.cda.parse import DocumentHeader, read_header
+from medmost.features.federal.documents.cda.times import parse_timestamp
+from medmost.features.federal.documents.drafts import DraftBuilder
+from medmost.features.federal.documents.signatures import Signature, validate_signature
+from medmost.features.federal.documents.signing_queue import UNSENT, document_uid
+from medmost.store.channels import documents
+from medmost.store.channels.documents import DocumentContents, StoredDocument
+from medmost.store.records import links, patients
+from medmost.store.records.pairs import PairRow
+from medmost.store.transaction import Transaction
+from medmost.sync.pairs.clinics import index_clinics
+from medmost.sync.pairs.context import Context
+from medmost.systems.contract import SignedFile
+from medmost.translation import Message
+from medmost.translation import gettext as _
+
+DATE_LENGTH = len("20261201")
+
+
+class WrongPatient(Exception):  # not a program error: the pair is quarantined
+    """The file that EMIAS returned for a record belongs to a different patient."""
+
+
+class CheckedFile(msgspec.Struct, frozen=True):
+    """A file from EMIAS whose signatures have been validated."""
+
+    file: bytes
+    header: DocumentHeader
+    by_doctor: Signature
+    by_organization: Signature | None
+
+
+def check_file(signed: SignedFile, *, gost_only: bool) -> CheckedFile:
+    """Parse a file and validate its signatures. Call this in a thread, outside any transaction.
+
+    Raises:
+        Refused MM-DOC-FILE, MM-DOC-SIGNATURE: The file or a signature is invalid.
+    """
+    try:
+        header = read_header(signed.file)
+    except ValueError:
+        raise _invalid_file(_("it is not a СЭМД file")) from None
+    by_doctor = validate_signature(signed.by_doctor, signed.file, header.doctor, gost_only=gost_only)
+    by_organization = None
+    if signed.by_organization:
+        by_organization = validate_signature(signed.by_organization, signed.file, None, gost_only=gost_only)
+    return CheckedFile(signed.file, header, by_doctor, by_organization)
+
+
+def import_signed_file(
+    tx: Transaction, context: Context, drafts: DraftBuilder, row: PairRow, checked: CheckedFile
+) -> StoredDocument | Refused | None:
+    """Store a file that the doctor signed in EMIAS.
+
+    Returns:
+        The stored document, or None if EMIAS has not signed the record's current contents yet, which means
+        that the file's version or date is out of date. If the file must not be registered, it is stored as
+        rejected so that an operator can inspect it, and the reason is returned.
+
+    Raises:
+        OtherPatient: The file identifies a different patient.
+        Refused MM-DOC-FILE: The file's edition is unknown, or nothing in it identifies the patient.
+    """
+    header = checked.header
+    edition = next(
+        (item for item in drafts.editions.values() if item.template_id == header.template_id), None
+    )
+    if edition is None:
+        raise _invalid_file(_("its edition is not installed"))
+    error = _check_patient(tx, context, drafts, row, header) or _check_date(
+        tx, drafts, edition.number, header
+    )
+    versions = documents.of_pair(tx, context.cipher, row.pair.id)
+    uid = document_uid(context, row.pair.id, header.version, checked.file)
+    if existing := next((item for item in versions if item.uid == uid), None):
+        return None if existing.state is DocumentState.REGISTERED else error or existing
+    last_registered = max(
+        (item.version for item in versions if item.state is DocumentState.REGISTERED), default=0
+    )
+    # A document is dated by its creation, which cannot precede the study or vaccination.
+    if (
+        header.version <= last_registered
+        or header.created[:DATE_LENGTH] < drafts.time_of(row, edition)[:DATE_LENGTH]
+    ):
+        return None
+    documents.delete(tx, [item.id for item in versions if item.state in UNSENT])
+    now = context.clock.now()
+    document = StoredDocument(
+        id=0,
+        uid=uid,
+        pair=row.pair.id,
+        kind=row.pair.kind,
+        edition=edition.number,
+        version=header.version,
+        made_from=row.pair.emias.version,
+        state=DocumentState.REFUSED if error else DocumentState.SIGNED,
+        made_at=now,
+        changed_at=now,
+        patient=row.patient_index,
+        contents=DocumentContents(
+            file=checked.file,
+            doctor=header.doctor,
+            doctor_name=header.doctor_name,
+            by_doctor=checked.by_doctor.der,
+            by_organization=checked.by_organization.der if checked.by_organization else None,
+            rejection=error.reason if error else "",
+        ),
+    )
+    index_clinics(tx, [row])
+    stored = documents.add(tx, context.cipher, document)
+    return error or stored
+
+
+def _check_patient(
+    tx: Transaction, context: Context, drafts: DraftBuilder, row: PairRow, header: DocumentHeader
+) -> Refused | None:
+    """Compare the file's patient with the record's. Return an error if that cannot be decided.
+
+    Gosuslugi finds the citizen by SNILS, so the SNILS and the birth date must both match. A policy number is
+    optional, because a file for paid care has none, but it must not be another patient's.
+    """
+    if row.patient_index is None:
+        raise WrongPatient
+    policy = drafts.holder(tx, row).policy
+    compared = [
+        (header.snils, re.sub(r"\D", "", str(policy.get("snils") or ""))),
+        (header.birth_date, str(policy.get("birth_date") or "")),
+    ]
+    if any(in_file and in_policy and in_file != in_policy for in_file, in_policy in compared):
+        raise WrongPatient
+    patient_indexes = patients.group(tx, row.patient_index)
+    if (
+        header.policy_number
+        and links.patient_index(context.cipher, header.policy_number) not in patient_indexes
+    ):
+        raise WrongPatient
+    if all(in_file and in_policy for in_file, in_policy in compared):
+        return None
+    error = _invalid_file(
+        _("the patient cannot be verified: both the file and the policy must have a SNILS and a birth date")
+    )
+    if not header.policy_number:
+        raise error  # the file may be anybody's, so it is not stored under this patient
+    return error
+
+
+def _check_date(
+    tx: Transaction, drafts: DraftBuilder, edition: str, header: DocumentHeader
+) -> Refused | None:
+    created = parse_timestamp(header.created)
+    if created is None:
+        return _invalid_file(_("its date has no time or time zone"))
+    if obstacle := drafts.catalog(tx).rejection_reason(edition, created.date()):
+        return _invalid_file(
+            _("edition {edition} cannot be used for its date: {obstacle}").format(
+                edition=edition, obstacle=obstacle
+            )
+        )
+    return None
+
+
+def _invalid_file(message: Message) -> Refused:
+    message = _("invalid document from EMIAS: {reason}").format(reason=message)
+    return Refused("MM-DOC-FILE", message, said="MM-DOC-FILE", reason=message.ru)

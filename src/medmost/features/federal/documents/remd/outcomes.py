@@ -1,0 +1,237 @@
+"""Record the state of documents in РЭМД, and present registered documents as Gosuslugi records.
+
+РЭМД has no list of records to poll, so the confirmed registrations serve as the state of the Gosuslugi side.
+"""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator
+from functools import partial
+
+import msgspec
+
+from medmost.domain.errors import Refused
+from medmost.domain.record import Observation, Side
+from medmost.domain.states import DocumentState
+from medmost.domain.summaries import is_cancelled
+from medmost.features.federal.documents.cda.parse import organization_and_patient
+from medmost.features.federal.documents.remd import blocked_organizations
+from medmost.features.federal.documents.remd.client import (
+    BAD_SIGNATURE,
+    NUMBER_TAKEN,
+    OTHER_PATIENT,
+    RemdResponse,
+)
+from medmost.store.channels import documents, policy_checks
+from medmost.store.channels.documents import StoredDocument
+from medmost.store.database import Database
+from medmost.store.history import journal
+from medmost.store.records.pairs import PairRow
+from medmost.store.transaction import Transaction
+from medmost.sync.pairs.authorization import Access, authorize, served_visibility
+from medmost.sync.pairs.context import Context
+from medmost.sync.pairs.disclosures import discloses_note
+from medmost.sync.pairs.working_set import WorkingSet
+from medmost.systems.contract import Page, Write
+
+PAGE = 500
+_STATES = {
+    "registered": DocumentState.REGISTERED,
+    "later": DocumentState.SIGNED,
+    "stopped": DocumentState.SIGNED,
+    "refused": DocumentState.REFUSED,
+}
+
+
+def mark_sent(
+    tx: Transaction, context: Context, document: StoredDocument, message: str, write: Write | None
+) -> StoredDocument:
+    """Mark a document as sent before the request, because РЭМД may fetch the file before it responds.
+
+    `write` is the write that this document delivers, or None if an earlier document is only being resent.
+    """
+    contents = msgspec.structs.replace(document.contents, message=message, taken=False)
+    if write is not None:
+        versions = documents.of_pair(tx, context.cipher, document.pair)
+        origin = write.origin or next(
+            (version.contents.origin for version in versions if version.contents.origin), None
+        )
+        contents = msgspec.structs.replace(
+            contents, record=write.doc, origin=origin, key=write.key, rejection=""
+        )
+    return _transition(tx, context, document, DocumentState.SENT, contents)
+
+
+def update_write_key(tx: Transaction, context: Context, document: StoredDocument, write: Write) -> None:
+    """Associate the pending response with `write`, which is a retry of the same record."""
+    current = documents.by_id(tx, context.cipher, document.id)
+    if current is not None and current.contents.key != write.key:
+        contents = msgspec.structs.replace(current.contents, key=write.key)
+        documents.save(tx, context.cipher, msgspec.structs.replace(current, contents=contents))
+
+
+def unmark_sent(tx: Transaction, context: Context, document: StoredDocument) -> None:
+    """Undo the state change of `mark_sent` for a request that did not reach РЭМД."""
+    current = documents.by_id(tx, context.cipher, document.id)
+    if current is not None and current.state is DocumentState.SENT:
+        _transition(tx, context, current, document.state, current.contents)
+
+
+def store_response(
+    tx: Transaction, context: Context, document: StoredDocument, response: RemdResponse
+) -> StoredDocument | None:
+    """Store a response from РЭМД and return the updated document, or None if it was deleted.
+
+    Registration is final. A later response can only add a missing registry number.
+    """
+    current = documents.by_id(tx, context.cipher, document.id)
+    if current is None:
+        return None
+    if current.state is DocumentState.REGISTERED:
+        if not current.contents.emdr_id and response.emdr_id:
+            numbered = msgspec.structs.replace(current.contents, emdr_id=response.emdr_id)
+            current = msgspec.structs.replace(current, contents=numbered)
+            documents.save(tx, context.cipher, current)
+        return current
+    organization, _ = organization_and_patient(current.contents.file)
+    if response.what == "registered":
+        blocked_organizations.unblock_organization(tx, context, organization, current.changed_at)
+    elif response.what == "stopped" and isinstance(response.error, Refused):
+        blocked_organizations.block_organization(
+            tx, context, organization, response.error.said, current.changed_at
+        )
+    if response.what == "taken":
+        contents = msgspec.structs.replace(current.contents, taken=True)
+        return _transition(tx, context, current, current.state, contents)
+    reason = "" if response.error is None else getattr(response.error, "reason", response.error.ru)
+    contents = msgspec.structs.replace(current.contents, emdr_id=response.emdr_id, rejection=reason)
+    if response.error is not None and response.error.code == BAD_SIGNATURE:
+        contents = msgspec.structs.replace(contents, by_doctor=None, by_organization=None)
+    if response.error is not None and response.error.code == NUMBER_TAKEN:
+        contents = msgspec.structs.replace(contents, number_taken=True)
+    if response.error is not None and response.error.code == OTHER_PATIENT and current.patient is not None:
+        policy_checks.expedite_patient(tx, current.patient)
+    updated = _transition(tx, context, current, _STATES[response.what], contents)
+    entry = {"act": f"document.{response.what}", "document": document.id}
+    journal.append(tx, context.writer, updated.changed_at, entry, [document.pair])
+    return updated
+
+
+def _transition(
+    tx: Transaction,
+    context: Context,
+    document: StoredDocument,
+    state: DocumentState,
+    contents: documents.DocumentContents,
+) -> StoredDocument:
+    now = context.clock.now()
+    updated = msgspec.structs.replace(document, state=state, contents=contents, changed_at=now)
+    documents.save(tx, context.cipher, updated)
+    return updated
+
+
+def can_serve_file(tx: Transaction, context: Context, document: StoredDocument) -> bool:
+    """Return whether РЭМД may fetch a document's file.
+
+    The document must have been submitted, and its own patient must consent and still have the record.
+    """
+    row = context.load_pairs(tx, [document.pair]).get(document.pair)
+    is_submitted = document.state in (DocumentState.SENT, DocumentState.REGISTERED)
+    if not is_submitted or row is None or row.pair.closed:
+        return False
+    work = WorkingSet(tx, context)
+    decision = served_visibility(work, row)
+    kind = context.declared_kind(row.pair.kind)
+    lacks_cancellation = is_cancelled(kind, row.pair.emias) and not is_cancelled(kind, row.pair.gosuslugi)
+    is_outdated = decision.is_copy_retracted or lacks_cancellation
+    # A version that is still being registered replaces the retracted one.
+    is_retracted = is_outdated and document.state is DocumentState.REGISTERED
+    return (
+        decision.may_disclose
+        and not is_retracted
+        and work.same_patient(document.patient, row.patient_index)
+        and authorize(work, document.patient) is Access.ALLOWED
+        # Release 0.10.0 may have put a note about a withheld test into the file (rule: own-notes-only).
+        and not discloses_note(work, row, document.contents.record or {})
+    )
+
+
+def can_submit(tx: Transaction, context: Context, document: StoredDocument) -> bool:
+    """Return whether a document may be sent to РЭМД or searched for there."""
+    if document.state is DocumentState.REGISTERED:
+        return can_serve_file(tx, context, document)
+    row = context.load_pairs(tx, [document.pair]).get(document.pair)
+    if row is None or row.pair.closed or row.patient_index is None:
+        return False
+    row_allowed = authorize(WorkingSet(tx, context), row.patient_index, row.pair) is Access.ALLOWED
+    return row_allowed and is_authorized(tx, context, document)
+
+
+def is_authorized(tx: Transaction, context: Context, document: StoredDocument) -> bool:
+    """Return whether the document may be disclosed: its patient consents, and its record is not on hold."""
+    row = context.load_pairs(tx, [document.pair]).get(document.pair)
+    return authorize(WorkingSet(tx, context), document.patient, row.pair if row else None) is Access.ALLOWED
+
+
+def registered_versions(tx: Transaction, context: Context, row: PairRow) -> list[StoredDocument]:
+    """Return the documents that make up a record's copy, which may have been separated from their pair."""
+    ref = row.pair.gosuslugi.ref or ""
+    if context.declared_kind(row.pair.kind).channel != "remd" or not ref.isdecimal():
+        return []
+    work = WorkingSet(tx, context)
+    return [
+        document
+        for document in documents.of_pair(tx, context.cipher, int(ref))
+        if document.state is DocumentState.REGISTERED
+        and work.same_patient(document.patient, row.patient_index)
+    ]
+
+
+def as_observation(document: StoredDocument) -> Observation:
+    """Return the Gosuslugi record that a registered document represents."""
+    contents = document.contents
+    return Observation(
+        side=Side.GOSUSLUGI,
+        kind=document.kind,
+        ref=str(document.pair),
+        version=document.version,
+        doc=contents.record,
+        origin=contents.origin,
+    )
+
+
+class RegisteredRecords:
+    """A reader that presents registered documents as Gosuslugi records."""
+
+    def __init__(self, context: Context, database: Database) -> None:
+        self._context = context
+        self._database = database
+
+    async def read(self, kind: str, ref: str) -> Observation | None:
+        """Return the record with this reference, or None if it has no registered document."""
+        document = await self.document(kind, int(ref)) if ref.isdecimal() else None
+        return as_observation(document) if document is not None else None
+
+    async def find_by_origin(self, kind: str, origin: str) -> Observation | None:
+        """Return the record that medmost created with this origin ID, or None."""
+        parsed = self._context.cipher.parse_origin_id(origin)
+        document = await self.document(kind, parsed[0]) if parsed is not None else None
+        observation = as_observation(document) if document is not None else None
+        return observation if observation is not None and observation.origin == origin else None
+
+    async def document(self, kind: str, pair: int) -> StoredDocument | None:
+        """Return the latest registered document of a record, or None."""
+        cipher = self._context.cipher
+        page = await self._database.read(lambda tx: documents.registered(tx, cipher, kind, pair, pair))
+        return next(iter(page), None)
+
+    async def everything(self, kind: str) -> AsyncIterator[Page]:
+        """Yield all registered records of a data type, one page at a time."""
+        cipher = self._context.cipher
+        after = 0
+        while ids := await self._database.read(partial(documents.pairs_after, after=after, limit=PAGE)):
+            read = partial(documents.registered, cipher=cipher, kind=kind, first=ids[0], last=ids[-1])
+            if page := await self._database.read(read):
+                yield Page(tuple(as_observation(document) for document in page), {})
+            after = ids[-1]
+        yield Page((), {})

@@ -1,0 +1,262 @@
+"""Operations on signed documents: list, preview, validate and sign."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from contextlib import aclosing
+from functools import partial
+
+from medmost.app import App
+from medmost.crypto.cipher import Cipher
+from medmost.domain.errors import Fatal
+from medmost.domain.states import DocumentState, View
+from medmost.domain.values import parse
+from medmost.features.common.service import kind_title, parse_record_key, resolve_kinds
+from medmost.features.federal.documents.cda.render import DataProblem
+from medmost.features.federal.documents.check_summary import CheckSummary
+from medmost.features.federal.documents.drafts import EDITIONS
+from medmost.features.federal.documents.remd import blocked_organizations
+from medmost.features.federal.documents.remd.outcomes import is_authorized
+from medmost.features.federal.documents.rules.validator import Validator
+from medmost.features.federal.documents.schemas import (
+    CheckDocuments,
+    Doctor,
+    DocumentCheck,
+    DocumentFile,
+    DocumentLine,
+    DocumentList,
+    FieldLack,
+    ListDocuments,
+    ShowDocument,
+    SignDocument,
+    Signed,
+    StoppedOrganization,
+)
+from medmost.features.federal.documents.signatures import has_signing_time, invalid_signature
+from medmost.features.federal.documents.signing_queue import document_changed_error, sign
+from medmost.features.federal.documents.visibility import document_kinds, visibility_warnings
+from medmost.features.federal.documents.wrong_units import wrong_units
+from medmost.operations.viewer import disclose
+from medmost.store.channels import documents
+from medmost.store.channels.documents import DocumentFilter, StoredDocument
+from medmost.store.records import pairs, patients
+from medmost.store.records.pairs import PairRow
+from medmost.store.transaction import Transaction
+from medmost.sync.pairs.replan import identifying_fields
+from medmost.translation import gettext as _
+
+MAX_PAGE_SIZE = 1000
+MAX_DOCTORS = 300
+"""The maximum number of doctors offered in the list filter."""
+BATCH_SIZE = 50
+"""The number of documents to render in one transaction."""
+
+
+async def list_documents(app: App, request: ListDocuments) -> DocumentList:
+    """Return the documents in a state. Raise Fatal MM-DOC-STATE if the state is unknown."""
+    if request.state not in set(DocumentState):
+        allowed = ", ".join(DocumentState)
+        raise Fatal(
+            "MM-DOC-STATE",
+            _("unknown state {state}; valid states: {allowed}").format(state=request.state, allowed=allowed),
+        )
+    state = DocumentState(request.state)
+    cipher = app.context.cipher
+    kind = resolve_kinds(app, request.kind)[0] if request.kind else ""
+
+    def read(tx: Transaction) -> DocumentList:
+        doctors = documents.doctors(tx, cipher, state, MAX_DOCTORS)
+        filters = DocumentFilter(
+            kind=kind,
+            clinic=request.clinic or "",
+            patients=None if request.patient is None else _patient_indexes(tx, app, request.patient),
+            doctors=_matching_doctors(cipher, request.doctor, doctors) if request.doctor else None,
+            since=request.since,
+            before=request.before,
+        )
+        page = documents.in_state(
+            tx, cipher, state, min(request.limit, MAX_PAGE_SIZE), after=request.after or 0, chosen=filters
+        )
+        rows = pairs.by_ids(tx, app.context.cipher, {document.pair for document in page})
+        lines = [_list_row(app, document, rows.get(document.pair)) for document in page]
+        withheld = documents.estimate_withheld(tx)
+        return DocumentList(
+            rows=lines,
+            counts=documents.count(tx),
+            withheld=withheld.value,
+            withheld_margin=withheld.margin,
+            warnings=visibility_warnings(tx, app.drafts, document_kinds(app.context)),
+            stopped=[
+                StoppedOrganization(organization=organization, code=block.code, since=block.since)
+                for organization, block in blocked_organizations.active_blocks(tx).items()
+            ],
+            doctors=sorted(
+                (Doctor(key.hex(), name) for key, name in doctors), key=lambda doctor: doctor.name
+            ),
+        )
+
+    return await app.database.read(read)
+
+
+def _patient_indexes(tx: Transaction, app: App, pair: int) -> frozenset[bytes]:
+    """Return the blind indexes of all policy numbers of a pair's patient."""
+    row = pairs.by_ids(tx, app.context.cipher, [pair]).get(pair)
+    return patients.group(tx, row.patient_index) if row and row.patient_index else frozenset()
+
+
+def _matching_doctors(cipher: Cipher, text: str, doctors: Sequence[tuple[bytes, str]]) -> frozenset[bytes]:
+    """Return the blind indexes of the doctors that match a key, a SNILS or part of a name."""
+    if snils := parse.snils(text):
+        return frozenset([documents.doctor_index(cipher, snils)])
+    query = text.strip().casefold()
+    return frozenset(key for key, name in doctors if query == key.hex() or query in name.casefold())
+
+
+def _list_row(app: App, document: StoredDocument, row: PairRow | None) -> DocumentLine:
+    edition = app.drafts.editions.get(document.edition)
+    fields = identifying_fields(row.pair) if row is not None else None
+    return DocumentLine(
+        id=document.id,
+        kind=document.kind,
+        kind_title=kind_title(app, document.kind),
+        key=app.context.kind(document.kind).masked_key(fields) if fields else "",
+        pair=document.pair,
+        edition=document.edition,
+        edition_name={"ru": edition.name.ru, "en": edition.name.en} if edition else {"ru": "", "en": ""},
+        version=document.version,
+        state=document.state,
+        made_at=document.made_at,
+        changed_at=document.changed_at,
+        doctor=document.contents.doctor_name,
+        emdr_id=document.contents.emdr_id,
+    )
+
+
+async def show_document(app: App, request: ShowDocument) -> DocumentFile:
+    """Return a document's file, or a preview for a record. A preview is neither stored nor sent.
+
+    Raises:
+        Fatal MM-DOC-GONE, MM-CLI-NOPAIR: No document has this ID, or no record has this key.
+        Fatal MM-DOC-CONSENT: The patient has withdrawn consent.
+        Refused MM-DOC-NONE: No document can be created from this record.
+    """
+    if request.id is not None:
+        document = await app.database.read(
+            partial(_load_if_consented, app=app, id_=request.id, signer=request.signer)
+        )
+        disclose(View.RECORD, document.pair)
+        return DocumentFile(
+            id=document.id,
+            edition=document.edition,
+            version=document.version,
+            state=document.state,
+            file=document.contents.file.decode(),
+            lacks=[],
+        )
+
+    def ids_by_key(tx: Transaction) -> Sequence[int]:
+        kind = app.context.kind(resolve_kinds(app, request.kind or "")[0])
+        index = app.context.cipher.blind(f"key {kind.name}", parse_record_key(kind, request.key))
+        return pairs.ids_by_keys(tx, kind.name, [index]).get(index, [])
+
+    def preview(tx: Transaction) -> DocumentFile:
+        ids = ids_by_key(tx) if request.pair is None else [request.pair]
+        open_rows = [row for row in pairs.by_ids(tx, app.context.cipher, ids).values() if not row.pair.closed]
+        if not open_rows:
+            raise Fatal("MM-CLI-NOPAIR", _("there is no pair with this key"))
+        draft = app.drafts.build(tx, open_rows[0], max(1, open_rows[0].pair.gosuslugi.version + 1))
+        disclose(View.RECORD, open_rows[0].pair.id)
+        return DocumentFile(
+            id=None,
+            edition=draft.edition,
+            version=draft.number.version,
+            state=None,
+            file=draft.body.decode(),
+            lacks=[_to_field_problem(problem) for problem in draft.problems],
+        )
+
+    return await app.database.read(preview)
+
+
+async def check_documents(app: App, request: CheckDocuments) -> DocumentCheck:
+    """Render the latest records of each data type without storing them, and count validation errors.
+
+    A data type whose channel is `none` is checked only on request.
+    """
+    channels = app.config.systems.gosuslugi.channels
+    sent_kinds = [kind for kind in EDITIONS if channels.get(kind) != "none"]
+    kinds = resolve_kinds(app, request.kind) if request.kind else sent_kinds
+    summary = CheckSummary(app.drafts.own_codes)
+    async with aclosing(Validator(app.config.folder / "rules")) as validator:
+        for kind in kinds:
+            for edition in await app.database.read(partial(app.drafts.in_use, kind=kind)):
+                await validator.load(edition)  # a package is checked even if there are no records yet
+            ids = await app.database.read(partial(pairs.latest_ids, kind=kind, limit=request.limit))
+            for start in range(0, len(ids), BATCH_SIZE):
+                batch = ids[start : start + BATCH_SIZE]
+                for draft in (await app.database.read(partial(app.drafts.previews, ids=batch))).values():
+                    edition = app.drafts.editions[draft.edition]
+                    violations = await validator.violations(edition, draft.body) if draft.body else []
+                    summary.add(kind, draft, violations)
+    response = summary.response()
+    response.package_errors = [error.as_dict() for error in validator.errors.values()]
+    response.without_rules = sorted(validator.missing)
+    response.passing = validator.passing
+    response.warnings = await app.database.read(partial(visibility_warnings, drafts=app.drafts, kinds=kinds))
+    response.wrong_units = await wrong_units(app.database, app.context.cipher, app.drafts.own_codes, kinds)
+    return response
+
+
+def _load_if_consented(tx: Transaction, app: App, id_: int, signer: str | None) -> StoredDocument:
+    document = documents.by_id(tx, app.context.cipher, id_)
+    if document is None or signer not in (None, document.contents.doctor):
+        raise _not_found(id_)
+    if not is_authorized(tx, app.context, document):
+        raise Fatal(
+            "MM-DOC-CONSENT",
+            _(
+                "consent is withdrawn or under review, so the file of document {id} is retained but withheld"
+            ).format(id=id_),
+        )
+    return document
+
+
+def _to_field_problem(problem: DataProblem) -> FieldLack:
+    return FieldLack(field=problem.field, why={"ru": problem.ru, "en": problem.en})
+
+
+def _not_found(id_: int) -> Fatal:
+    return Fatal("MM-DOC-GONE", _("document {id} does not exist").format(id=id_))
+
+
+async def sign_document(app: App, request: SignDocument) -> Signed:
+    """Store the doctor's signature for a document. The organization's signature is added automatically.
+
+    Raises:
+        Fatal MM-DOC-CHANGED: The document is no longer waiting for a signature.
+        Refused MM-DOC-SIGNATURE: The signature is not from this doctor or does not cover this file.
+    """
+    document = await app.database.read(partial(documents.by_id, cipher=app.context.cipher, id_=request.id))
+    if document is None or request.signer not in (None, document.contents.doctor):
+        raise document_changed_error(request.id)
+    gost_only = app.config.environment.name == "production"
+    try:
+        signed = await sign(
+            app.database,
+            app.context,
+            document,
+            request.signature,
+            request.actor,
+            drafts=app.drafts,
+            gost_only=gost_only,
+        )
+    finally:  # a discarded file is generated again
+        app.wakeup.notify("deliver.gosuslugi")
+    if signed is None:
+        raise invalid_signature(
+            _(
+                "the certificate was issued after the document's date. "
+                "The document is being generated again with today's date; sign the new file"
+            )
+        )
+    return Signed(request.id, lacks_signing_time=not has_signing_time(signed.contents.by_doctor or b""))

@@ -1,0 +1,99 @@
+"""Decide whether a stored file still stands for its record, so that no doctor signs the same data twice.
+
+| The file                | It is retained if                                                        |
+|-------------------------|--------------------------------------------------------------------------|
+| Is rejected by РЭМД     | It would be rendered the same, because any change may be the fix         |
+| Is unsigned             | Only contact details differ                                              |
+| Is being signed         | Only contact details and the names and versions of dictionaries differ   |
+| Is signed or registered | Its values and their codes are the same, whatever the templates are      |
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from typing import Final
+
+from msgspec.structs import replace
+
+from medmost.domain.record import Fields
+from medmost.domain.states import DocumentState
+from medmost.features.federal.documents.cda.parse import (
+    without_contacts,
+    without_dictionary_labels,
+    without_dictionary_names,
+)
+from medmost.features.federal.documents.drafts import Draft, DraftBuilder, Wording
+from medmost.store.channels.documents import StoredDocument
+from medmost.store.records.pairs import PairRow
+from medmost.store.transaction import Transaction
+
+_SIGNED: Final = (DocumentState.SIGNED, DocumentState.REGISTERED)
+_ABOUT_DICTIONARY: Final = re.compile(r"codeSystem|справочник|\bНСИ\b", re.IGNORECASE)
+
+
+def matching_draft(
+    tx: Transaction,
+    drafts: DraftBuilder,
+    row: PairRow,
+    fields: Fields | None,
+    document: StoredDocument,
+    *,
+    is_being_signed: bool = False,
+) -> Draft | None:
+    """Return a draft with a document's stored file, or None if the record needs another file.
+
+    A file contains its creation time, so the record is rendered with the same time.
+    """
+    contents = document.contents
+    is_signed = document.state in _SIGNED
+    for wording in _wordings(document):
+        draft = drafts.build(
+            tx,
+            row,
+            document.version,
+            fields,
+            document.made_at,
+            signed_edition=document.edition if is_signed else None,
+            wording=wording,
+        )
+        if draft.body == contents.file:
+            return draft
+        if document.state is DocumentState.REFUSED:
+            # A dictionary's new name is worth another signature only if it can be the fix.
+            is_comparable = draft.body and not _ABOUT_DICTIONARY.search(contents.rejection)
+            if is_comparable and without_dictionary_names(draft.body) == without_dictionary_names(
+                contents.file
+            ):
+                return replace(draft, body=contents.file)
+            continue
+        ignored = without_dictionary_labels if is_signed or is_being_signed else bytes
+        if draft.body and without_contacts(ignored(draft.body)) == without_contacts(ignored(contents.file)):
+            return replace(draft, body=contents.file)
+        if (
+            is_signed
+            and contents.source is not None
+            and draft.edition == document.edition
+            and draft.used.matches(contents.source)
+            and drafts.was_valid(tx, document.edition, document.made_at)
+        ):
+            used = replace(draft.used, fields=contents.source.fields, codes=contents.source.codes)
+            return replace(draft, body=contents.file, problems=(), used=used)
+    return None
+
+
+def _wordings(document: StoredDocument) -> Iterator[Wording]:
+    """Yield the ways to render a record for a comparison with its document.
+
+    Release 0.10.0 did not store a file's source, so its files are compared with its own wording.
+    """
+    yield Wording.CURRENT
+    if document.contents.source is None and document.state is not DocumentState.UNSIGNED:
+        yield Wording.RELEASED
+        if document.state in _SIGNED:  # the installation may have added its own templates since
+            yield Wording.RELEASED_BUILTIN
+
+
+def with_source(document: StoredDocument, draft: Draft) -> StoredDocument:
+    """Return a document with a description of the data that its file was made from."""
+    return replace(document, contents=replace(document.contents, source=draft.used.source()))

@@ -1,0 +1,174 @@
+"""Console pages for the progress, results and trend of audits and migrations."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any, Final
+
+from litestar import Response, get, post
+from litestar.exceptions import NotFoundException
+from litestar.params import FromPath
+from litestar.response import Redirect
+
+from medmost.auth.roles import AUTO_REFRESH, REPORTS, SETTINGS, STATE, VALUES, Right
+from medmost.features.common.views import kinds_of
+from medmost.features.reconciliation.audit.report import describe_repair
+from medmost.features.reconciliation.audit.schemas import FOR_INFORMATION
+from medmost.features.reconciliation.runs.choices import (
+    AUDIT_LABELS,
+    PLAN_LABELS,
+    RUN_LIST_LABELS,
+    RUN_STATE_LABELS,
+    RUN_TYPE_LABELS,
+    TOTAL_LABELS,
+)
+from medmost.features.reconciliation.runs.schemas import (
+    ListRuns,
+    MakeReport,
+    ShowFindingValues,
+    ShowRun,
+    SignRun,
+    StartRun,
+)
+from medmost.i18n.formatting import compared, format_value
+from medmost.web.csv_export import XLSX
+from medmost.web.guards import WebRequest, page_language
+from medmost.web.params import Id, Ports
+from medmost.web.ports import ConsolePorts
+from medmost.web.rendering import render_screen
+
+RUN_TYPES: Final = ("audit", "plan", "migration")
+MAX_LISTED_RUNS: Final = 30
+MAX_LISTED_FINDINGS: Final = 200
+"""The maximum number of findings on the page. The exported report contains the full list."""
+ACTIVE_STATES: Final = ("asked", "running")
+
+
+async def _render_runs(request: WebRequest, ports: ConsolePorts) -> Response[str]:
+    runs_by_type = {what: await ports.run(ListRuns(what, limit=MAX_LISTED_RUNS)) for what in RUN_TYPES}
+    has_active_runs = any(item.state in ACTIVE_STATES for rows in runs_by_type.values() for item in rows)
+    completed_audits = [
+        item for item in reversed(runs_by_type["audit"]) if item.state == "done" and item.summary
+    ]
+    return render_screen(
+        request,
+        "runs.html",
+        runs_by_type=runs_by_type,
+        has_active_runs=has_active_runs,
+        completed_audits=completed_audits,
+        kinds=await kinds_of(ports),
+        run_list_labels=RUN_LIST_LABELS,
+        run_state_labels=RUN_STATE_LABELS,
+        total_labels=TOTAL_LABELS,
+    )
+
+
+@get("/runs", include_in_schema=False, opt=STATE)
+async def runs(request: WebRequest, ports: Ports) -> Response[str]:
+    return await _render_runs(request, ports)
+
+
+@get("/runs/now", include_in_schema=False, opt=AUTO_REFRESH)
+async def runs_now(request: WebRequest, ports: Ports) -> Response[str]:
+    """Render the list of runs for the automatic refresh while a run is in progress."""
+    return await _render_runs(request, ports)
+
+
+@post("/runs", include_in_schema=False, opt={"right": Right.WORK}, status_code=303)
+async def start(request: WebRequest, ports: Ports) -> Redirect:
+    """Queue an audit or a migration plan to run in the background."""
+    what = "plan" if (await request.form()).get("what") == "plan" else "audit"
+    return await _queue_run(request, ports, what)
+
+
+@post("/runs/migration", include_in_schema=False, opt=SETTINGS, status_code=303)
+async def migrate(request: WebRequest, ports: Ports) -> Redirect:
+    """Queue a migration. It writes only as much as each kind's stage allows."""
+    return await _queue_run(request, ports, "migration")
+
+
+async def _queue_run(request: WebRequest, ports: ConsolePorts, what: str) -> Redirect:
+    kind = str((await request.form()).get("kind", "")) or None
+    await ports.run(StartRun(what=what, kind=kind))
+    return Redirect("/runs?said=run_asked", status_code=303)
+
+
+@post("/runs/{what:str}/{id_:int}/sign", include_in_schema=False, opt={"right": Right.SIGN}, status_code=303)
+async def sign(ports: Ports, what: FromPath[str], id_: Id) -> Redirect:
+    """Record that the current user signed off the report of a run."""
+    await ports.run(SignRun(what, id_))
+    return Redirect(f"/runs/{what}/{id_}?said=signed", status_code=303)
+
+
+@post(
+    "/runs/{what:str}/{id_:int}/report",
+    include_in_schema=False,
+    opt=REPORTS,
+    status_code=200,
+)
+async def report(request: WebRequest, ports: Ports, what: FromPath[str], id_: Id) -> Response[bytes]:
+    """Download the report as an HTML page or a workbook."""
+    as_html = (await request.form()).get("format") != "xlsx"
+    operation = MakeReport(
+        what=what, id=id_, format="html" if as_html else "xlsx", lang=page_language(request)
+    )
+    file = await ports.run(operation)
+    headers = {"content-disposition": f'attachment; filename="{file.name}"'}
+    return Response(file.content, media_type="text/html; charset=utf-8" if as_html else XLSX, headers=headers)
+
+
+@get("/runs/{what:str}/{id_:int}/findings/{number:int}", include_in_schema=False, opt=VALUES)
+async def finding(
+    request: WebRequest, ports: Ports, what: FromPath[str], id_: Id, number: Id
+) -> Response[str]:
+    """Fetch the current values of a finding from both systems and show them side by side."""
+    lang = page_language(request)
+    rows = []
+    for row in await ports.run(ShowFindingValues(what, id_, number)):
+        gosuslugi_text, emias_text = (
+            format_value(value, row.codes, lang) for value in (row.gosuslugi, row.emias)
+        )
+        rows.append(
+            (row.title[lang], compared(gosuslugi_text, emias_text), compared(emias_text, gosuslugi_text))
+        )
+    return render_screen(request, "finding.html", run_type=what, run_id=id_, index=number, rows=rows)
+
+
+@get("/runs/{what:str}/{id_:int}", include_in_schema=False, opt=REPORTS)
+async def run(request: WebRequest, ports: Ports, what: FromPath[str], id_: Id) -> Response[str]:
+    """Show a run and its report: the counts by kind and the individual findings, with masked keys."""
+    if what not in RUN_TYPES:
+        raise NotFoundException
+    details = await ports.run(ShowRun(what, id_))
+    stored = details.report or {}
+    report = stored.get("compared") or stored  # the report of a migration contains its final audit
+    findings = list(report.get("findings") or [])
+    findings += [item for item in report.get("foreign") or [] if item.get("what") in FOR_INFORMATION]
+
+    def describe_plan(plan: str, kind: str) -> str:
+        definition = ports.kinds.get(kind)
+        return describe_repair(plan, definition, page_language(request)) if definition else plan
+
+    return render_screen(
+        request,
+        "run.html",
+        describe_plan=describe_plan,
+        run=details,
+        report=report,
+        count_rows=_count_rows(report.get("kinds") or {}),
+        findings=findings[:MAX_LISTED_FINDINGS],
+        finding_count=len(findings),
+        audit_labels=AUDIT_LABELS,
+        plan_labels=PLAN_LABELS,
+        run_state_labels=RUN_STATE_LABELS,
+        run_type_labels=RUN_TYPE_LABELS,
+    )
+
+
+def _count_rows(kinds: Mapping[str, Mapping[str, Any]]) -> dict[str, dict[str, int]]:
+    """Return an audit's counts by category and then by kind, without the categories that are all zero."""
+    names = dict.fromkeys(
+        name for counts in kinds.values() for name, count in counts.items() if isinstance(count, int)
+    )
+    rows = {name: {kind: counts.get(name, 0) for kind, counts in kinds.items()} for name in names}
+    return {name: row for name, row in rows.items() if any(row.values())}

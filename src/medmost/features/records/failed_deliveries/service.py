@@ -1,0 +1,115 @@
+"""Operations that list, count, retry and drop failed deliveries."""
+
+from __future__ import annotations
+
+from msgspec import UNSET
+
+from medmost.app import App
+from medmost.domain.errors import Fatal
+from medmost.features.common.service import (
+    build_record_filter,
+    deliver,
+    kind_title,
+    masked_key,
+    resolve_kinds,
+)
+from medmost.features.records.failed_deliveries.schemas import (
+    CountFailedDeliveries,
+    DropFailedDeliveries,
+    FailedDelivery,
+    ListFailedDeliveries,
+    RetryFailedDeliveries,
+)
+from medmost.features.records.pairs.error_texts import failure_text
+from medmost.store.records import deliveries, pairs
+from medmost.store.transaction import Transaction
+from medmost.sync.commit import finish
+from medmost.sync.identity import releases
+from medmost.sync.pairs.unit_of_work import UnitOfWork
+from medmost.translation import gettext as _
+
+
+async def list_failed_deliveries(app: App, request: ListFailedDeliveries) -> list[FailedDelivery]:
+    """Return failed deliveries, each with the reason that its last attempt failed.
+
+    `request.after` is a pair ID. The result can exceed `request.limit` by one, because the failed deliveries
+    of a pair are never split across pages.
+    """
+
+    kinds = resolve_kinds(app, request.kind) if request.kind else []
+
+    def read(tx: Transaction) -> list[FailedDelivery]:
+        record_filter = build_record_filter(app, request.clinic, request.assigned_to, request.older)
+        # Fetch one extra row, because a pair can have a failed delivery for each side.
+        fetch_limit = request.limit + 1 if request.limit else None
+        rows = deliveries.list_failed(tx, request.after or 0, fetch_limit, kinds, record_filter)
+        if request.limit and len(rows) > request.limit:
+            rows = [row for row in rows if row.pair <= rows[request.limit - 1].pair]
+        pair_rows = pairs.by_ids(tx, app.context.cipher, {row.pair for row in rows})
+        return [
+            FailedDelivery(
+                id=f"{row.pair}.{row.side}",
+                pair=row.pair,
+                side=row.side,
+                kind=row.kind,
+                attempts=row.attempts,
+                since=row.first_at,
+                reason=row.reason,
+                key=masked_key(app, pair_rows[row.pair]),
+                kind_title=kind_title(app, row.kind),
+                response=failure_text(pair_rows[row.pair].pair, row.side, values=True)
+                if request.values
+                else UNSET,
+            )
+            for row in rows
+        ]
+
+    return await (app.database.read(read) if request.limit else app.database.read_long(read))
+
+
+async def count_failed_deliveries(app: App, request: CountFailedDeliveries) -> int:
+    """Return the number of failed deliveries that match the filters."""
+    kinds = resolve_kinds(app, request.kind or None)
+
+    def read(tx: Transaction) -> int:
+        record_filter = build_record_filter(app, request.clinic, request.assigned_to, request.older)
+        return deliveries.count_failed(tx, kinds, record_filter)
+
+    return await app.database.read(read)
+
+
+async def retry_failed_deliveries(app: App, request: RetryFailedDeliveries) -> dict[str, list[str]]:
+    """Make the specified failed deliveries due again and start delivery."""
+    await app.database.write(lambda tx: retry_or_drop(tx, app, request.ids, request.actor, drop=False))
+    await deliver(app)
+    return {"retried": request.ids}
+
+
+async def drop_failed_deliveries(app: App, request: DropFailedDeliveries) -> dict[str, list[str]]:
+    """Drop the specified failed deliveries without updating the target system."""
+    await app.database.write(lambda tx: retry_or_drop(tx, app, request.ids, request.actor, drop=True))
+    return {"dropped": request.ids}
+
+
+def retry_or_drop(tx: Transaction, app: App, ids: list[str], actor: str, *, drop: bool) -> None:
+    """Retry or drop failed deliveries in the caller's transaction. All IDs are validated before any write."""
+    work = UnitOfWork(tx, app.context, "dead.drop" if drop else "dead.retry")
+    for row in _load_failed_deliveries(work, ids):
+        if not drop:
+            row.reason = ""
+            work.restart_delivery(row)
+            continue
+        releases.abandon_delivery(work, row)
+    finish(work, ids=ids, actor=actor)
+
+
+def _load_failed_deliveries(work: UnitOfWork, ids: list[str]) -> list[deliveries.Delivery]:
+    failed_deliveries = []
+    work.load([int(pair) for id_ in ids if (pair := str(id_).partition(".")[0]).isdigit()])
+    for id_ in ids:
+        pair, __, side = str(id_).partition(".")
+        row = work.deliveries.get((int(pair), side)) if pair.isdigit() else None
+        if row is None or not row.is_failed:
+            raise Fatal("MM-CLI-DEAD", _("no such failed delivery: {id}").format(id=id_))
+        failed_deliveries.append(row)
+    return failed_deliveries

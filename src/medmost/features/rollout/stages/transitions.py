@@ -1,0 +1,329 @@
+"""Changes of a kind's rollout stage.
+
+Promoting a kind that is on trial requires an open gate and a decision by users. A rollback is automatic.
+Users can also cancel a trial that they started (see `cancellation`).
+"""
+
+from __future__ import annotations
+
+from msgspec.structs import replace
+
+from medmost.config.settings import GateSettings
+from medmost.domain.errors import Fatal
+from medmost.domain.record import BOTH
+from medmost.domain.rollout import criteria
+from medmost.domain.rollout.criteria import Count, TrialStatistics
+from medmost.domain.rollout.stages import SHARES, Stage, stage_named, stages_of, trial_of
+from medmost.domain.wait_reasons import TRIAL_WAIT_REASONS
+from medmost.features.rollout.stages import cancellation
+from medmost.features.rollout.stages import gate as stage_gate
+from medmost.mapping.version import kind_hash
+from medmost.operations.results import Proposal
+from medmost.store.controls import comparisons, held_changes, safety_stops, trials
+from medmost.store.controls import stages as kind_stages
+from medmost.store.controls.trials import Trial
+from medmost.store.history import events, journal
+from medmost.store.records import wakeups
+from medmost.store.transaction import Transaction
+from medmost.sync.pairs.context import Context
+from medmost.sync.stops import safety_stops as safety_stop_checks
+from medmost.sync.stops.safety_stops import THRESHOLD_CODES
+from medmost.translation import Message
+from medmost.translation import gettext as _
+
+ROLLBACK_CODE = "MM-GATE-BACK"
+"""The code of the notification for an automatic rollback. It is resolved when a user changes the stage."""
+
+
+def request_change(
+    tx: Transaction,
+    context: Context,
+    gate: GateSettings,
+    *,
+    kind: str,
+    stage_name: str,
+    actor: str,
+    deletes: bool = True,
+) -> dict[str, str]:
+    """Handle a user's request to change a kind's stage.
+
+    A change that does not increase the share of writes takes effect immediately. Any other change becomes a
+    proposal for a second user to approve, unless the `gate.people` setting is 1. See `_change_stage` for
+    `deletes`.
+
+    Raises:
+        Fatal: MM-STAGE if the stage is invalid, or MM-GATE-SHUT or MM-GATE-STEP if the gate does not allow
+            the change.
+    """
+    current = _current_stage(tx, kind)
+    stage = stage_named(stage_name, kind)
+    if stage.share <= current.share:
+        return _change_stage(tx, context, gate, kind=kind, stage=stage, actor=actor, deletes=deletes)
+    cancels = _needs_cancellation(tx, context, gate, kind, stage)
+    if gate.people > 1:
+        return _propose(tx, context, kind=kind, stage=stage, actor=actor, cancels=cancels)
+    return _change_stage(
+        tx, context, gate, kind=kind, stage=stage, actor=actor, deletes=deletes, cancels=cancels
+    )
+
+
+def request_cancellation(
+    tx: Transaction, context: Context, gate: GateSettings, *, kind: str, actor: str
+) -> dict[str, str]:
+    """Propose to cancel a kind's trial, or cancel it if `gate.people` is 1.
+
+    Raises:
+        Fatal: MM-STAGE-CANCEL if the trial cannot be canceled.
+    """
+    stage = cancellation.check(tx, kind).stage
+    if gate.people > 1:
+        return _propose(tx, context, kind=kind, stage=stage, actor=actor, cancels=True)
+    return _change_stage(tx, context, gate, kind=kind, stage=stage, actor=actor, cancels=True)
+
+
+def _propose(
+    tx: Transaction, context: Context, *, kind: str, stage: Stage, actor: str, cancels: bool
+) -> dict[str, str]:
+    proposal = Proposal(kind=kind, stage=stage, proposed_by=actor, proposed_at=context.clock.now())
+    trials.propose(tx, proposal)
+    cancellation.record_proposal(tx, kind, cancels=cancels)
+    details = {"cancels_trial": kind} if cancels else {}
+    entry = {"act": "stage.proposed", "kind": kind, "stage": stage, "actor": actor}
+    journal.append(tx, context.writer, proposal.proposed_at, entry | details, [])
+    command = f"medmost stage approve {kind}"
+    return {kind: _current_stage(tx, kind), "proposed": stage, "by": actor, "next": command} | details
+
+
+def approve(tx: Transaction, context: Context, gate: GateSettings, kind: str, actor: str) -> dict[str, str]:
+    """Apply the stage that another user proposed, after checking the gate again.
+
+    Raises:
+        Fatal: MM-STAGE-NONE if there is no proposal, MM-STAGE-SAME if `actor` made the proposal, or
+            MM-GATE-SHUT, MM-GATE-STEP or MM-STAGE-CANCEL if the change is no longer allowed.
+    """
+    proposal = trials.proposals(tx).get(kind)
+    if proposal is None:
+        raise Fatal("MM-STAGE-NONE", _("no stage change has been proposed for {kind}").format(kind=kind))
+    if proposal.proposed_by == actor:
+        raise Fatal(
+            "MM-STAGE-SAME",
+            _("the same user ({actor}) proposed this stage; a different user must approve it").format(
+                actor=actor
+            ),
+        )
+    stage = Stage(proposal.stage)
+    cancels = cancellation.is_proposed(tx, kind)
+    if not cancels:
+        _check_promotion(tx, context, gate, kind, stage)
+    return _change_stage(
+        tx,
+        context,
+        gate,
+        kind=kind,
+        stage=stage,
+        actor=actor,
+        proposed_by=proposal.proposed_by,
+        cancels=cancels,
+    )
+
+
+def allowed_stages(tx: Transaction, context: Context, gate: GateSettings, kind: str) -> list[str]:
+    """Return the stages that `request_change` would currently accept, most restrictive first."""
+    current_share = _current_stage(tx, kind).share
+    allowed = list[str]()
+    for stage in stages_of(kind):
+        try:
+            if stage.share > current_share:
+                _needs_cancellation(tx, context, gate, kind, stage)
+        except Fatal:
+            continue
+        allowed.append(stage)
+    return allowed
+
+
+def _current_stage(tx: Transaction, kind: str) -> Stage:
+    return kind_stages.stages(tx)[kind].stage
+
+
+def _needs_cancellation(
+    tx: Transaction, context: Context, gate: GateSettings, kind: str, stage: Stage
+) -> bool:
+    """Return whether a promotion is possible only by canceling the trial. Raise `Fatal` if it is impossible.
+
+    A promotion implies a cancellation only if it leads to or from the stage before the trial. Any other
+    promotion is an attempt to pass the trial.
+    """
+    try:
+        _check_promotion(tx, context, gate, kind, stage)
+    except Fatal:
+        origin = cancellation.cancelable_origin(tx, trials.all_trials(tx).get(kind))
+        if origin is None or origin.stage not in (stage, _current_stage(tx, kind)):
+            raise
+        if _is_gated(origin.trial, stage):
+            raise
+        return True
+    return False
+
+
+def _is_gated(trial: Trial | None, stage: Stage) -> bool:
+    return trial is not None and stage.share > trial.reached
+
+
+def _check_promotion(tx: Transaction, context: Context, gate: GateSettings, kind: str, stage: Stage) -> None:
+    """Raise `Fatal` unless the kind can be promoted to `stage`.
+
+    A kind on trial advances one share at a time, and only if its gate is open. A kind that has never been on
+    trial can be promoted at the users' discretion.
+    """
+    trial = trials.all_trials(tx).get(kind)
+    if trial is None or not _is_gated(trial, stage):
+        return
+    step = next(step for step in SHARES if step.share > trial.reached)
+    if stage.share > step.share:
+        if cancellation.cancelable_origin(tx, trial):
+            message = _(
+                "{kind} is on trial, so its next stage is {step}; "
+                "to cancel the trial, run medmost stage cancel {kind}"
+            )
+        else:
+            message = _("the percentage increases one step at a time; the next stage for {kind} is {step}")
+        raise Fatal("MM-GATE-STEP", message.format(kind=kind, step=step.value))
+    evaluation = stage_gate.evaluate(tx, context, gate, kind)
+    if not evaluation.open:
+        unmet = [condition for condition in evaluation.conditions if not condition.holds]
+        raise Fatal(
+            "MM-GATE-SHUT",
+            _("the promotion criteria for {kind} are not met: {unmet}").format(
+                kind=kind,
+                unmet=Message(
+                    "; ".join(condition.ru for condition in unmet),
+                    "; ".join(condition.en for condition in unmet),
+                ),
+            ),
+        )
+
+
+def _change_stage(
+    tx: Transaction,
+    context: Context,
+    gate: GateSettings,
+    *,
+    kind: str,
+    stage: Stage,
+    actor: str,
+    proposed_by: str = "",
+    deletes: bool = True,
+    cancels: bool = False,
+) -> dict[str, str]:
+    """Change the stage and write the journal entry in the same transaction.
+
+    Entering the trial stage starts a new round with no comparisons. Safety stops caused by an exceeded
+    threshold are released, because the user who sets a stage is assumed to have reviewed them. If `deletes`
+    is False and the kind has held deletions, the safety stops stay active. `cancels` cancels the trial first,
+    and releases no safety stop.
+    """
+    now = context.clock.now()
+    previous = _current_stage(tx, kind)
+    trial = trials.all_trials(tx).get(kind)
+    if cancels:
+        trial = _cancel_trial(tx, context, gate, kind, stage)
+    elif stage == trial_of(kind):
+        replaced = trial
+        trial = stage_gate.start_round(tx, context, gate, kind, actor)
+        cancellation.record_start(tx, previous, replaced, trial)
+    elif trial is not None:
+        trials.save(tx, replace(trial, stage_at=now, reached=max(trial.reached, stage.share)))
+    kind_stages.set_stage(tx, kind, stage)
+    trials.withdraw(tx, kind)
+    releasable = [
+        safety_stop
+        for safety_stop in safety_stops.active(tx)
+        if safety_stop.kind == kind and safety_stop.code in THRESHOLD_CODES
+    ]
+    if cancels or (not deletes and held_changes.count(tx, held_changes.Selection([kind], "deletes"))):
+        releasable = []
+    safety_stop_checks.release(tx, context, releasable, actor)
+    for side in BOTH:
+        wakeups.release(tx, side.value, TRIAL_WAIT_REASONS)
+    events.add_event(tx, now, "brake-ok", system="", kind=kind, code=ROLLBACK_CODE)
+    entry = {"act": "stage.set", "kind": kind, "stage": stage, "from": previous, "actor": actor}
+    entry |= {"proposed_by": proposed_by} if proposed_by else {}
+    entry |= {"gate": trial.digest} if trial is not None else {}
+    details = {"cancels_trial": kind} if cancels else {}
+    journal.append(tx, context.writer, now, entry | details, [])
+    return {kind: stage, **details}
+
+
+def _cancel_trial(
+    tx: Transaction, context: Context, gate: GateSettings, kind: str, stage: Stage
+) -> Trial | None:
+    """Cancel a kind's trial, and return the round that applies from now on, if any."""
+    origin = cancellation.check(tx, kind)
+    if origin.is_return:  # the rollout resumes with the current round
+        trial = replace(trials.all_trials(tx)[kind], stage_at=context.clock.now(), reached=origin.stage.share)
+        trials.cancel(tx, kind, trials.Cancellation(at=trial.stage_at, round=trial.round))
+        trials.save(tx, trial)
+        return trial
+    cancellation.restore(tx, kind, origin, context.clock.now())
+    if origin.trial is not None and origin.trial.mapping != kind_hash(context.mappings[kind].rule):
+        return stage_gate.start_round(tx, context, gate, kind, "mapping", reached=stage.share)
+    return origin.trial
+
+
+# ---------------------------------------------------------------- automatic transitions
+def kinds_to_roll_back(tx: Transaction, context: Context) -> dict[str, str]:
+    """Return the kinds that must stop writing, each with the criterion that requires the rollback."""
+    stages = kind_stages.stages(tx)
+    reasons = {}
+    for kind, trial in trials.all_trials(tx).items():
+        if kind not in context.mappings or not stages[kind].stage.share:
+            continue
+        compared = Count(*comparisons.since(tx, kind, trial.round, trial.stage_at))
+        reason = criteria.rollback_reason(
+            TrialStatistics(whole=compared, never=trial.never), stage_gate.recorded_profile(trial)
+        )
+        if reason is not None:
+            reasons[kind] = str(reason)
+    return reasons
+
+
+def roll_back(tx: Transaction, context: Context, gate: GateSettings) -> dict[str, str]:
+    """Roll the failing kinds back to their trial stage and start new rounds. Return the reasons by kind."""
+    reasons = kinds_to_roll_back(tx, context)
+    for kind, reason in reasons.items():
+        now = context.clock.now()
+        stage = _current_stage(tx, kind)
+        kind_stages.set_stage(tx, kind, trial_of(kind))
+        trials.withdraw(tx, kind)
+        events.add_event(tx, now, "brake", system="", kind=kind, code=ROLLBACK_CODE)
+        entry = {"act": "stage.back", "kind": kind, "stage": trial_of(kind), "from": stage, "why": reason}
+        details = {"gate": trials.all_trials(tx)[kind].digest, cancellation.CONFIRMED: True}
+        journal.append(tx, context.writer, now, entry | details, [])
+        stage_gate.start_round(tx, context, gate, kind, "medmost")
+    return reasons
+
+
+def start_needed_rounds(tx: Transaction, context: Context, gate: GateSettings) -> list[str]:
+    """Start the trial rounds that are needed at startup, and return the affected kinds.
+
+    A kind gets a new round if its mapping has changed, because results from the previous mapping no longer
+    apply. A kind in its trial stage gets a first round if it has none.
+    """
+    stages = kind_stages.stages(tx)
+    started = []
+    current_trials = trials.all_trials(tx)
+    if current_trials:
+        stage_gate.store_patience(tx, gate)
+    for kind, mapping in context.mappings.items():
+        stage = stages[kind].stage
+        trial = current_trials.get(kind)
+        if not stage.compares and stage != Stage.FULL:
+            continue
+        if trial is None and stage == trial_of(kind):  # the settings selected this stage on first startup
+            stage_gate.start_round(tx, context, gate, kind, "settings")
+            started.append(kind)
+        elif trial is not None and trial.mapping != kind_hash(mapping.rule):
+            restarted = stage_gate.start_round(tx, context, gate, kind, "mapping", reached=stage.share)
+            cancellation.record_restart(tx, trial, restarted)
+            started.append(kind)
+    return started

@@ -1,0 +1,46 @@
+"""The operation that runs the acceptance tests."""
+
+from __future__ import annotations
+
+import msgspec
+
+from medmost.app import App
+from medmost.config.guesses import unconfirmed_error
+from medmost.domain.errors import Fatal
+from medmost.features.common.service import append_journal_entry
+from medmost.features.setup.acceptance.runner import accept
+from medmost.features.setup.acceptance.schemas import Acceptance, AcceptSystems
+from medmost.operations.progress import Progress
+from medmost.store.controls import stages
+from medmost.translation import gettext as _
+
+
+async def accept_systems(app: App, request: AcceptSystems, progress: Progress) -> Acceptance:
+    """Run the acceptance tests.
+
+    Raises:
+        Fatal: MM-ACPT-RUNNING if this process would also synchronize the test records.
+    """
+    if app.context.guesses and not request.read_only:
+        raise unconfirmed_error(app.context.guesses)
+    if app.engine.running and not request.read_only:
+        writing = (await app.database.read(stages.stages)).open_kinds(app.context.mappings)
+        if writing:
+            kinds = ", ".join(sorted(writing))
+            raise Fatal(
+                "MM-ACPT-RUNNING",
+                _(
+                    "medmost is running and would synchronize the test records ({kinds}): run medmost pause "
+                    "first"
+                ).format(kinds=kinds),
+            )
+    protocol = await accept(app.context, app.systems, read_only=request.read_only, progress=progress)
+    failed = [result.id for result in protocol.tried if not result.passed]
+    entry = {"act": "accept", "tag": protocol.tag, "passed": protocol.passed, "failed": failed}
+    entry |= {"actor": request.actor, "mapping": app.mapping_hash}
+    if protocol.not_applicable:
+        entry["not_applicable"] = [requirement.id for requirement in protocol.not_applicable]
+    await app.database.write(lambda tx: append_journal_entry(tx, app, entry))
+    return Acceptance(
+        passed=protocol.passed, failed=failed, mapping=app.mapping_hash, **msgspec.structs.asdict(protocol)
+    )

@@ -1,0 +1,160 @@
+"""Checks that the consent is complete, and that existing consents are in effect and name every recipient."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from medmost.crypto.cipher import Cipher
+from medmost.domain.consent import Suspension
+from medmost.domain.errors import Fatal
+from medmost.domain.horizon import DAY_SECONDS
+from medmost.domain.record import Side
+from medmost.features.citizens.citizen.consent import is_version_reused
+from medmost.features.citizens.links.consent_template import load_template
+from medmost.features.citizens.links.consent_terms import SERVICES, UNNAMED_RECIPIENT, Terms, find_gaps
+from medmost.features.citizens.links.earlier_consents import recreated_links
+from medmost.features.citizens.links.families import is_childs_paper
+from medmost.features.setup.checks.schemas import CheckFinding, Severity
+from medmost.store.records import links
+from medmost.store.transaction import Transaction
+from medmost.sync.pairs.authorization import expiry_of
+from medmost.sync.pairs.context import Context
+from medmost.translation import Message
+from medmost.translation import gettext as _
+
+EXPIRY_WARNING_DAYS = 30
+LINKS_PER_READ = 1000
+
+
+def check_consents(tx: Transaction, terms: Terms) -> list[CheckFinding]:
+    return [
+        *_check_template(tx, terms),
+        *_check_recipients(tx, terms),
+        *_check_legal_bases(terms),
+        *_check_unlinked_bookings(terms),
+    ]
+
+
+def check_recreated_links(tx: Transaction, cipher: Cipher) -> list[CheckFinding]:
+    """Report the links with which an import by an earlier release undid a withdrawal or an erasure."""
+    ids = recreated_links(tx, cipher)
+    if not ids:
+        return []
+    message = _("links that an import recreated after a withdrawal or an erasure: {count} (IDs: {ids})")
+    todo = _(
+        "run medmost link revoke for each link; if the patient has consented again, then run medmost link add"
+    )
+    return [
+        _finding(
+            "MM-LINK-RECREATED", message.format(count=len(ids), ids=", ".join(map(str, ids))), todo, "problem"
+        )
+    ]
+
+
+def check_expiring_consents(tx: Transaction, context: Context) -> list[CheckFinding]:
+    """Warn about the consents whose term ends soon."""
+    now = context.clock.now()
+    soon = now + EXPIRY_WARNING_DAYS * DAY_SECONDS
+    valid = (link for link in _limited_links(tx, context) if expiry_of(link, context.ages, now) is None)
+    count = sum(expiry_of(link, context.ages, soon) is Suspension.EXPIRED for link in valid)
+    if not count:
+        return []
+    message = _("consents that expire within {days} days: {count}")
+    todo = _("collect new consents and import them before the last day, or sending will stop")
+    return [_finding("MM-LINK-EXPIRING", message.format(days=EXPIRY_WARNING_DAYS, count=count), todo)]
+
+
+def count_represented_links(tx: Transaction, context: Context) -> int:
+    """Count the active links whose consent a representative has given, online or on paper."""
+    return sum(
+        bool(link.consent.get("representative")) or is_childs_paper(link, context.ages)
+        for link in _limited_links(tx, context)
+    )
+
+
+def _limited_links(tx: Transaction, context: Context) -> Iterator[links.StoredLink]:
+    after = 0
+    while batch := links.age_limited(tx, context.cipher, after, LINKS_PER_READ):
+        yield from batch
+        after = batch[-1].id
+
+
+def _check_template(tx: Transaction, terms: Terms) -> Iterator[CheckFinding]:
+    try:
+        template = load_template(terms.file)
+    except Fatal as error:
+        yield _finding(
+            error.code,
+            _("citizens cannot link a policy: {error}").format(error=error),
+            _("correct templates/consent.yaml"),
+            "problem",
+        )
+        return
+    if is_version_reused(tx, template):
+        yield _finding(
+            "MM-LINK-VERSION",
+            _("the text of the consent has changed, but its version is still {version}").format(
+                version=template.version
+            ),
+            _("change version in templates/consent.yaml"),
+        )
+
+
+def _check_recipients(tx: Transaction, terms: Terms) -> Iterator[CheckFinding]:
+    gaps = find_gaps(tx, terms)
+    if not gaps.total:
+        return
+    counts = ", ".join(f"{SERVICES[name]}: {count}" for name, count in gaps.by_recipient.items())
+    yield _finding(
+        UNNAMED_RECIPIENT,
+        _(
+            "consents that do not name every recipient: {total} ({counts}); online: {online}, on paper: "
+            "{paper}"
+        ).format(total=gaps.total, counts=counts, online=gaps.online, paper=gaps.paper),
+        _(
+            "ask the citizens to renew their consent at /link, or disable the channel; "
+            "list the recipients that the paper form names in legal.paper_recipients"
+        ),
+    )
+
+
+def _check_legal_bases(terms: Terms) -> Iterator[CheckFinding]:
+    missing = [] if terms.legal.policy_basis else ["legal.policy_basis"]
+    if "fer" in terms.recipients and not terms.legal.booking_basis:
+        missing.append("legal.booking_basis")
+    if missing and terms.legal.operator:
+        names = ", ".join(missing)
+        yield _finding(
+            "MM-LINK-BASIS",
+            _("the consent states no legal basis for the processing that continues after a withdrawal"),
+            _("state the basis in {names}").format(names=names),
+        )
+
+
+def _check_unlinked_bookings(terms: Terms) -> Iterator[CheckFinding]:
+    """Warn if bookings without a link are ignored although the configuration does not say so."""
+    has_bookings = any(kind.is_appointment and kind.is_remote(Side.GOSUSLUGI) for kind in terms.sent_kinds)
+    if has_bookings and terms.legal.unlinked_bookings is None:
+        yield _finding(
+            "MM-BOOKING-UNLINKED",
+            _(
+                "bookings by citizens without a link are ignored: the portal shows them as booked and keeps "
+                "their slots, but the clinic does not receive them"
+            ),
+            _(
+                "set legal.unlinked_bookings to forward or decline, or to ignore if another program "
+                "handles them"
+            ),
+        )
+
+
+def _finding(code: str, text: Message, todo: Message, severity: Severity = "warning") -> CheckFinding:
+    return CheckFinding.create(
+        code=code,
+        severity=severity,
+        system="",
+        kind="",
+        message=text,
+        red=severity == "problem",
+        todo=todo,
+    )

@@ -1,0 +1,171 @@
+"""Assemble and write the files of a draft."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from pathlib import Path
+from typing import Any, NamedTuple
+
+from medmost.domain.errors import Fatal
+from medmost.domain.record import Side
+from medmost.features.rollout.mappings.members import Members, likely_members, rows_in
+from medmost.features.setup.connect.draft import vocabulary
+from medmost.features.setup.connect.draft.api_description import Api, draft_error, read_api
+from medmost.features.setup.connect.draft.marked_yaml import UNKNOWN, Guess, marked_yaml
+from medmost.features.setup.connect.draft.overlays import draft_overlay
+from medmost.features.setup.connect.draft.relations import (
+    Drafted,
+    doctor_matches,
+    draft_depends,
+    draft_ids,
+    status_signs,
+)
+from medmost.features.setup.connect.draft.shared_settings import extract_shared
+from medmost.features.setup.connect.draft.system_keys import Resource, find_resource, shared_keys
+from medmost.files.access import make_directory, write_new
+from medmost.mapping import load_mappings
+from medmost.mapping.language import KindRule
+from medmost.systems.adapter.definition.load import shipped_names
+from medmost.translation import Message, join, verbatim
+from medmost.translation import gettext as _
+
+HEADER = _(
+    "A draft by `medmost system draft`. Replace each TODO, and test it with `medmost system try emias`.\n"
+    "Verify each line that has a GUESS comment, then delete the comment. Until then, medmost writes nothing."
+)
+MAX_LISTED_PATHS = 30
+
+
+class Draft(NamedTuple):
+    files: list[Path]
+    missing_kinds: list[str]
+    skipped_references: int
+    unused_paths: list[str]
+
+
+def write_draft(inputs: Sequence[Path], folder: Path, name: str, lang: str) -> Draft:
+    """Write `systems/NAME.yaml` and its overlays into a configuration directory. No file is overwritten."""
+    if not re.fullmatch(r"[A-Za-z][A-Za-z0-9_-]{0,63}", name) or name in set(shipped_names()) - {"emias"}:
+        message = _(
+            'invalid name "{name}": use Latin letters, digits and hyphens, and no name of another system'
+        )
+        raise Fatal("MM-SYSTEM-DRAFT", message.format(name=name))
+    api = read_api(inputs)
+    drafted, kinds, overlays = _draft_kinds(api)
+    collections = {kind: resource.name for kind, (resource, __) in drafted.items()}
+    if not kinds:
+        reason = _("no list of a known data type was found, such as /patients or /appointments")
+        advice = missing_list_advice(list(vocabulary.KINDS), api.unused_paths)
+        raise draft_error(inputs[0], join(verbatim("\n"), [reason, advice]))
+    system = {
+        "system": name,
+        "title": _("EMIAS").as_dict() if name == "emias" else {"ru": name, "en": name},
+        **shared_keys(api),
+        "collections": Guess(collections, _("only these data types are synchronized")),
+        **extract_shared(kinds, [kind for kind, (resource, __) in drafted.items() if resource.per_patient]),
+        "kinds": {kind: keys for kind, keys in kinds.items() if keys} or {next(iter(kinds)): {}},
+    }
+    files = {folder / "systems" / f"{name}.yaml": system}
+    files |= {folder / "systems" / name / "kinds" / f"{kind}.yaml": keys for kind, keys in overlays.items()}
+    if existing := next((path for path in files if path.exists() or path.is_symlink()), None):
+        raise draft_error(existing, _("it already exists: move it away, or choose another --name"))
+    for path, keys in files.items():
+        make_directory(path.parent)
+        write_new(path, marked_yaml(HEADER, keys, lang).encode(), 0o644)
+    return Draft(
+        list(files),
+        [kind for kind in vocabulary.KINDS if kind not in kinds],
+        len(api.skipped_references),
+        api.unused_paths,
+    )
+
+
+def missing_list_advice(kinds: Sequence[str], unused_paths: Sequence[str]) -> Message:
+    """Explain how to draft the data types whose lists have names that are not recognized."""
+    advice = _("To select a list's data type, pass its saved response under one of these names: {files}")
+    lines = [advice.format(files=", ".join(vocabulary.SAVED_LISTS[kind] for kind in kinds))]
+    if unused_paths:
+        paths = ", ".join(unused_paths[:MAX_LISTED_PATHS]) + ("…" if unused_paths[MAX_LISTED_PATHS:] else "")
+        lines.insert(0, _("These paths match no data type: {paths}").format(paths=paths))
+    return join(verbatim("\n"), lines)
+
+
+def _draft_kinds(api: Api) -> tuple[dict[str, Drafted], dict[str, Any], dict[str, Any]]:
+    """Return the matches, the section of the system file and the overlay of each kind found."""
+    drafted: dict[str, Drafted] = {}
+    kinds = {}
+    overlays = {}
+    for kind, mapping in load_mappings().items():  # a kind follows those that it refers to
+        rule = mapping.rule
+        resource = find_resource(api, kind, personal=rule.personal)
+        if resource is None:
+            continue
+        ids, provided = draft_ids(kind, resource, drafted)
+        patient_id = vocabulary.named(vocabulary.PATIENT_ID, resource.members) if rule.patient else None
+        references = [patient_id, *(entry["id"] for entry in ids.values() if "through" not in entry)]
+        references += vocabulary.resource_types(resource.members)
+        metadata = (resource.id, resource.version, resource.changed, resource.deleted, resource.origin)
+        members = {
+            path: values for path, values in resource.members.items() if path not in (*metadata, *references)
+        }
+        matches = _matches(rule, resource, members, provided)
+        if rule.patient and rule.patient not in matches and "policy" in drafted:
+            policies, policy_matches = drafted["policy"]
+            if patient_id:
+                number_path = policy_matches.get("policy_number", UNKNOWN)
+                ids = {"patient": {"id": patient_id, "of": policies.name, "shows": number_path}} | ids
+            else:
+                resource.nested = resource.per_patient  # only the list shows whose record it is
+            if patient_id or resource.nested:
+                matches[rule.patient] = "medmost.patient"
+        signs = {} if "status" in matches else status_signs(kind, resource)
+        if signs:
+            matches["status"] = "medmost.status"
+        drafted[kind] = Drafted(resource, matches)
+        lists = [path for path in matches.values() if rows_in(members.get(path, ()))]
+        nested = [path.partition(".")[0] for path in matches.values() if path in members and "." in path]
+        keys = kinds[kind] = resource.keys(
+            writable=rule.source is not Side.EMIAS, embedded=[*dict.fromkeys(lists + nested)]
+        )
+        note = _("the member with the ID, and the values that identify the record that it refers to")
+        keys |= {"ids": {name: Guess(entry, note) for name, entry in ids.items()}} if ids else {}
+        if signs:
+            keys["signs"] = Guess({"status": signs}, _("matched by name or format"))
+            members["medmost.status"] = list(signs)
+        if depends := draft_depends(api, resource, lists, ids):
+            keys["depends"] = Guess(depends, _("the collections whose changes also change this record"))
+        can_search = "create" in keys and "find" not in keys and patient_id and "patient" in ids
+        if can_search and (search := resource.search_by_patient(kind, patient_id or "")):
+            keys["find"] = Guess(search, _("the search that prevents duplicates"))
+        ignored = [path for path in references if path] + vocabulary.bookkeeping(members)
+        ignored += [path for path in resource.embedded_references if path not in ignored]
+        overlays[kind] = draft_overlay(
+            rule, members, matches, ignored=ignored, is_complete=not resource.listing.is_saved
+        )
+        if "change" in keys and not ("create" in keys and ("find" in keys or resource.per_patient)):
+            note = _("to create records in this system, define `create` and `find.key`, and delete this line")
+            overlays[kind]["creates"] = Guess(
+                [side.value for side in rule.creates if side is not Side.EMIAS], note
+            )
+    return drafted, kinds, overlays
+
+
+def _matches(
+    rule: KindRule, resource: Resource, members: Members, provided: dict[str, str]
+) -> dict[str, str]:
+    """Return the path of each field that was found. `provided` has the paths of referenced values."""
+    fields = [field for field in rule.fields if field.emias]
+    matches = likely_members(fields, Side.EMIAS, members)
+    # An unmatched field may retain its built-in path, whose section no other field can read.
+    sections = {
+        field.emias.at.rpartition(".")[0] for field in fields if field.emias and field.name not in matches
+    }
+    matches = {name: path for name, path in matches.items() if path not in sections}
+    if rule.source is Side.EMIAS and rule.key[0].endswith("_id") and len(rule.key) == 1:
+        matches.setdefault(rule.key[0], resource.id)
+    others = provided | (doctor_matches(resource) if rule.kind == "schedule" else {})
+    for field in fields:
+        if field.name in others and others[field.name] not in matches.values():
+            matches.setdefault(field.name, others[field.name])
+    return matches

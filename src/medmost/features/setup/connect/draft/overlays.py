@@ -1,0 +1,161 @@
+"""Guess the mapping overlay of a kind from the members of its records."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from typing import Any
+
+from medmost.domain.record import Side
+from medmost.features.rollout.mappings.members import Members, likely_members, plain_name, rows_in
+from medmost.features.rollout.mappings.propose_overlay import location_patch
+from medmost.features.setup.connect.draft.api_description import sampled_members
+from medmost.features.setup.connect.draft.marked_yaml import Guess
+from medmost.features.setup.connect.draft.vocabulary import CODES, KINDS, bookkeeping, named
+from medmost.mapping.compiler import lens_of
+from medmost.mapping.drift.classify import SchemaChange, formats_for, reads
+from medmost.mapping.language import FieldRule, KindRule, RowField
+from medmost.translation import Message, join, verbatim
+from medmost.translation import gettext as _
+
+SIDE = Side.EMIAS
+MAX_LISTED_MEMBERS = 40
+PARENT = "|".join([*KINDS["result"].split(), "parent"])
+"""The names of the member that links a row to its record."""
+
+
+def draft_overlay(
+    rule: KindRule,
+    members: Members,
+    matches: dict[str, str],
+    *,
+    ignored: Sequence[str],
+    is_complete: bool = False,
+) -> dict[str, Any]:
+    """Return the keys of an overlay.
+
+    `ignored` lists members that only the system file reads. `is_complete` means that a specification lists
+    all members, so an optional field without a match needs no mark.
+    """
+    overlay: dict[str, Any] = {"extends": rule.kind, "sample": None}
+    # Without its own declaration, an overlay would skip unknown clinical members silently.
+    parts: dict[str, Any] = {}
+    declared = (rule.clinical_parts or {}).get(SIDE, {})
+    for field in rule.fields:
+        if (
+            field.emias is not None
+            and field.emias.at in declared
+            and matches.get(field.name) != field.emias.at
+        ):
+            parts[field.emias.at] = None
+            if path := matches.get(field.name):
+                inner = sampled_members(rows_in(members.get(path, ())))
+                keys = [
+                    name for name in inner if named(f"id (uu|gu)id ({PARENT})(id)?", [name.partition(".")[0]])
+                ]
+                own = dict.fromkeys(name.partition(".")[0] for name in (*keys, *bookkeeping(inner)))
+                parts[path] = {"ignore": [*own]} if own else {}
+    if "." in declared:
+        parts["."] = {"ignore": [*dict.fromkeys(path.partition(".")[0] for path in ignored)]}
+    known = [*matches.values(), *ignored]
+    unmapped = [path for path in members if path not in known]
+    clinical_parts = {SIDE.value: parts}
+    overlay["clinical_parts"] = (
+        Guess(clinical_parts, _unmapped_note(unmapped, known, is_checked="." in declared))
+        if unmapped
+        else clinical_parts
+    )
+    needed = [*rule.key, *rule.key_fallback]
+    needed += [field.name for field in rule.fields if field.required_unless]
+    overlay["fields"] = list(_fields(rule.fields, members, matches, needed, is_complete=is_complete))
+    return overlay
+
+
+def _unmapped_note(unmapped: Sequence[str], known: Sequence[str], *, is_checked: bool) -> Message:
+    """Describe the effect of unmapped members. The check covers only the top level of a record."""
+    sections = {path.partition(".")[0] for path in known}
+    holding = [path for path in unmapped if is_checked and path.partition(".")[0] not in sections]
+    skipped = [path for path in unmapped if path not in holding]
+    groups = (
+        (_("these members hold a record until they are mapped or ignored: {names}"), holding),
+        (_("these members are not transferred: {names}"), skipped),
+    )
+    notes = [note.format(names=", ".join(paths[:MAX_LISTED_MEMBERS])) for note, paths in groups if paths]
+    return join(verbatim("; "), notes)
+
+
+def _fields(
+    fields: Sequence[RowField],
+    members: Members,
+    matches: dict[str, str],
+    needed: Sequence[str],
+    *,
+    is_complete: bool,
+) -> Iterator[Any]:
+    for field in fields:
+        if field.emias is None:
+            continue
+        entry: dict[str, Any] = {"name": field.name}
+        path = matches.get(field.name)
+        if path is None and field.emias.form == "not ended":
+            yield Guess(
+                entry | {SIDE.value: {"at": field.emias.at}},
+                _("not found, so every record counts as active; set its path if the API has it"),
+            )
+        elif path is None and (field.required or field.name in needed):
+            yield Guess(
+                entry | {SIDE.value: {"at": field.emias.at}}, _("not found, but important: set its path")
+            )
+        elif path is None and isinstance(field, FieldRule) and field.withhold:
+            yield Guess(
+                entry | {SIDE.value: None},
+                _("not found, so nothing is withheld; set its path if the API has it"),
+            )
+        elif path is None and is_complete:
+            yield entry | {SIDE.value: None}
+        elif path is None and field.gosuslugi is not None:
+            yield Guess(
+                entry | {SIDE.value: None},
+                _("not found, so it is not transferred; delete the line if the field is only rare"),
+            )
+        elif path is not None and isinstance(field, FieldRule) and field.rows:
+            inner = sampled_members(rows_in(members[path]))
+            row_key = () if is_complete else field.row_key
+            row_matches = likely_members(field.rows, SIDE, inner)
+            rows = list(_fields(field.rows, inner, row_matches, row_key, is_complete=is_complete))
+            yield entry | {SIDE.value: Guess({"at": path}, _("matched by name or format")), "rows": rows}
+        elif path is not None:
+            yield _matched(field, path, members.get(path, []))
+
+
+def _matched(field: RowField, path: str, values: list[Any]) -> Any:
+    lens = lens_of(field, SIDE)
+    assert lens is not None
+    assert field.emias is not None
+    unread = [value for value in values if not reads(lens, value)]
+    formats = formats_for(field, SIDE, unread[0]) if 2 * len(unread) > len(values) else ()
+    change = SchemaChange(what="format", risk="breaking", field=field.name, at=path, formats=formats)
+    location = (
+        {"at": path} | ({"or": []} if field.emias.also else {}) | (location_patch(field, SIDE, change) or {})
+    )
+    entry: dict[str, Any] = {"name": field.name, SIDE.value: location}
+    # Only a well-known word for a code is copied from the input, so no personal value can be.
+    words = sorted({value for value in unread if isinstance(value, str)})
+    codes = {
+        code: {SIDE.value: word}
+        for code, forms in field.codes.items()
+        if (
+            word := named(
+                " ".join(
+                    [*(plain_name(str(known)) for known in (code, *forms.wire(SIDE))), CODES.get(code, "")]
+                ),
+                words,
+            )
+        )
+    }
+    entry |= {"codes": codes} if codes else {}
+    entry |= {"examples": []} if formats or codes else {}
+    is_certain = plain_name(path) == plain_name(field.name) or path.startswith("medmost.")
+    if is_certain and not (field.codes or unread):
+        return entry
+    note = _("verify the system's value for each code: {codes}").format(codes=", ".join(field.codes))
+    return Guess(entry, note if field.codes else _("matched by name or format"))

@@ -1,0 +1,207 @@
+"""Who can book through КУ ФЭР, and with which doctors."""
+
+from __future__ import annotations
+
+import pytest
+
+from medmost.domain.consent import age
+from medmost.domain.errors import Fatal
+from medmost.features.federal.booking.posts import load_posts, read_posts
+from medmost.store.channels import bookings
+from medmost.systems.settings import FerSettings
+from support.fakes.fer_hub import ANNA, CLINIC, V1, FakeHubClient, booking_env, connect_hub, record, visits
+
+NUMBER = "7756410834200001"
+SNILS = "112-233-445 95"
+HEAD = "1.2.643.5.1.13.13.12.2.77.1"
+
+
+def write_posts(folder, limits, columns="min_age,max_age,sex"):
+    (folder / "crosswalks").mkdir()
+    text = f"code,gosuslugi,emias,{columns}\n110,110,602|200|2017,{limits}\n"
+    (folder / "crosswalks" / "post.csv").write_text(text, encoding="utf-8")
+    return folder
+
+
+@pytest.mark.parametrize(
+    ("details", "is_found"),
+    [
+        ({"Last_Name": "Замужняя"}, True),
+        ({"Middle_Name": "Другая"}, True),
+        ({"OMS_Number": ""}, True),
+        ({"Last_Name": "Замужняя", "SNILS": ""}, False),
+        ({"Last_Name": "Замужняя", "OMS_Number": ""}, False),
+        ({"First_Name": "Мария"}, False),
+        ({"Birth_Date": "1985-03-16"}, False),
+        ({"Birth_Date": ""}, False),
+        ({"SNILS": "12345678964"}, False),
+    ],
+)
+async def test_last_name_may_differ_if_both_numbers_match(tmp_path, details, is_found):
+    async with booking_env(tmp_path) as (env, hub):
+        env.emias.put("policy", record("policy", policy_number=NUMBER, snils="11223344595"))
+        await env.synchronize()
+        response = await hub.identify(NUMBER, **{"SNILS": SNILS} | details)
+        assert bool(response.first("Patient_Id")) == is_found
+
+
+async def test_failed_identifications_are_counted_and_the_lockout_is_named(tmp_path):
+    async with booking_env(tmp_path) as (env, hub):
+        await hub.identify(ANNA)
+        for _ in range(6):
+            response = await hub.identify(ANNA, Last_Name="Другая")
+        assert "неудачных попыток" in response.first("Error_Message")
+        counts = await env.database.read(lambda tx: bookings.counts(tx, 0, float("inf")))
+        assert [row[:3] for row in counts] == [
+            ("identify", "too_many_attempts", 1),
+            ("identify", "unknown_patient", 5),
+        ]
+
+
+@pytest.mark.parametrize(
+    ("limits", "is_offered"),
+    [
+        (",,", True),
+        ("{age},{age},Ж", True),
+        ("{older},,", False),
+        (",{younger},", False),
+        (",0,", False),
+        (",,male", False),
+    ],
+)
+async def test_limits_apply_to_every_step_but_not_to_an_existing_booking(tmp_path, limits, is_offered):
+    async with booking_env(tmp_path) as (env, unlimited):
+        env.emias.put("policy", record("policy", policy_number=NUMBER, sex="female"))
+        await env.synchronize()
+        await unlimited.identify(NUMBER)
+        first, second, *_ = await unlimited.free_times()
+        booking = (await unlimited.book(first)).booking
+        years = age("1985-03-15", env.context.clock.now())
+        kinds = write_posts(tmp_path, limits.format(age=years, older=years + 1, younger=years - 1))
+        hub = connect_hub(env, FakeHubClient(), kinds=kinds)
+        clinic = f"<MO_OID>{CLINIC}</MO_OID>"
+        schedule = "<Resource_Id>sch-20417</Resource_Id>"
+        steps = [
+            (await hub.call("GetMOInfoExtended")).all("MO_OID"),
+            (await hub.call("GetServicePostSpecsInfo", clinic)).all("Post_Id"),
+            (await hub.call("GetMOResourceInfo", clinic)).all("SNILS"),
+            (await hub.call("GetScheduleInfo", schedule, namespace=V1)).all("Slot_Id"),
+            await hub.free_times(),
+            (await hub.book(second)).booking,
+        ]
+        assert set(map(bool, steps)) == {is_offered}
+        assert len(visits(env)) == 1 + is_offered
+        assert (await hub.book(first)).booking == booking
+        assert (await hub.cancel(booking)).code == "SUCCESS"
+        await hub.close()
+
+
+@pytest.mark.parametrize(
+    ("attached_only", "attached", "is_limited"),
+    [
+        (True, HEAD, True),
+        (True, "1.2.3.2", True),
+        (True, f"{HEAD}.0.9", True),
+        (True, None, False),
+        (True, "1.2.3.9", False),
+        (False, HEAD, False),
+    ],
+)
+async def test_attachment_excludes_only_other_district_clinics(tmp_path, attached_only, attached, is_limited):
+    own = [(HEAD, None, 602), ("1.2.3.1", HEAD, 602), ("1.2.3.2", "1.2.3.1", 602), (f"{HEAD}.0.1", None, 602)]
+    specialized = ("1.2.3.3", None, 2028)
+    other_branch = ("1.2.3.4", CLINIC, 3)
+    hospital_with_districts = ("1.2.3.5", None, 602)
+    polyclinic = ("1.2.3.6", None, 3)
+    hospital_districts = ("1.2.3.7.1", "1.2.3.7", 602)
+    womens_clinic = ("1.2.3.7.2", "1.2.3.7", 46)
+    always_offered = (*own, specialized, womens_clinic)
+    district = (other_branch, hospital_with_districts, polyclinic, hospital_districts)
+    types = {specialized[0]: "Стоматологическая поликлиника", polyclinic[0]: "Городская поликлиника"}
+    async with booking_env(tmp_path) as (env, unlimited):
+        for oid, parent, speciality in (*always_offered, *district):
+            env.emias.put(
+                "organization", record("organization", oid=oid, parent_oid=parent, type=types.get(oid))
+            )
+            schedule = {"organization_oid": oid, "schedule_id": oid, "speciality_code": speciality}
+            env.emias.put("schedule", record("schedule", from_date=None, to_date=None, **schedule))
+        env.emias.put("policy", record("policy", policy_number=NUMBER, clinic_oid=attached))
+        await env.synchronize()
+        hub = connect_hub(env, FakeHubClient(), settings=FerSettings(attached_only=attached_only))
+        await hub.identify(NUMBER)
+        others = set() if is_limited else {CLINIC, *(oid for oid, _, _ in district)}
+        offered = (await hub.call("GetMOInfoExtended")).all("MO_OID")
+        assert set(offered) == {oid for oid, _, _ in always_offered} | others
+        assert bool((await hub.book((await unlimited.free_times())[0])).booking) != is_limited
+        await hub.close()
+
+
+def test_columns_with_an_installations_own_notes_limit_nothing(tmp_path):
+    post = load_posts(write_posts(tmp_path, "любой,1 год,17", "Пол,Возраст от,Возраст до"))["602"]
+    assert post.serves(40, "male")
+    ignored, reason = read_posts(tmp_path)[1]
+    assert "«Пол», «Возраст от», «Возраст до»" in ignored.en
+    assert "1 год" in reason.en
+
+
+@pytest.mark.parametrize("columns", ["Возраст от,Возраст до (лет),Пол", "age_min,age_max,gender"])
+def test_limits_can_have_other_headers(tmp_path, columns):
+    posts, warnings = read_posts(write_posts(tmp_path, "15,17,ж", columns))
+    assert (posts["602"].min_age, posts["602"].max_age, posts["602"].sex, warnings) == (15, 17, "female", [])
+
+
+def test_notes_do_not_override_a_limit(tmp_path):
+    assert load_posts(write_posts(tmp_path, "м,ж", "Пол,sex"))["602"].sex == "female"
+
+
+@pytest.mark.parametrize(
+    ("specialities", "state", "is_limited"),
+    [
+        ((201, 602), "open", True),
+        ((3,), "open", True),
+        ((201, 3), "open", False),
+        ((602,), "closed", False),
+        ((602,), "deleted", False),
+    ],
+)
+async def test_patient_whom_the_clinic_cannot_serve_is_unattached(tmp_path, specialities, state, is_limited):
+    kinds = write_posts(tmp_path, "18,,\n59,59,201,,17,\n122,122,3,,,")
+    async with booking_env(tmp_path) as (env, _):
+        ref = env.emias.put("organization", record("organization", oid=HEAD, parent_oid=None))
+        for code in specialities:
+            schedule = {"organization_oid": HEAD, "schedule_id": str(code), "speciality_code": code}
+            env.emias.put("schedule", record("schedule", from_date=None, to_date=None, **schedule))
+        env.emias.put("policy", record("policy", policy_number=NUMBER, clinic_oid=HEAD))
+        await env.synchronize()
+        if state == "closed":
+            env.emias.edit("organization", ref, deleteDate="2026-01-01")
+        elif state == "deleted":
+            env.emias.remove("organization", ref)
+        await env.synchronize()
+        hub = connect_hub(env, FakeHubClient(), settings=FerSettings(attached_only=True), kinds=kinds)
+        await hub.identify(NUMBER)
+        assert (CLINIC in (await hub.call("GetMOInfoExtended")).all("MO_OID")) != is_limited
+        await hub.close()
+
+
+def test_unknown_age_or_sex_excludes_nothing(tmp_path):
+    assert load_posts(write_posts(tmp_path, "15,17,female"))["602"].serves(None, None)
+
+
+def test_limits_can_be_written_in_russian_by_a_spreadsheet(tmp_path):
+    post = load_posts(write_posts(tmp_path, "жен.,17.0, 15", "Sex,Max age (лет),min_age"))["602"]
+    assert (post.min_age, post.max_age, post.sex) == (15, 17, "female")
+
+
+@pytest.mark.parametrize(
+    ("columns", "limits", "message"),
+    [
+        ("min_age", "1.5", "line 2.*1.5"),
+        ("sex", "x", "line 2.*female"),
+        ("min_age,max_age", "18,17", "line 2.*greater"),
+        ("max_ag", "17", "line 1.*max_age"),
+    ],
+)
+def test_invalid_limit_is_rejected_with_its_line(tmp_path, columns, limits, message):
+    with pytest.raises(Fatal, match=message):
+        load_posts(write_posts(tmp_path, limits, columns))

@@ -1,0 +1,167 @@
+"""If EMIAS creates and signs the documents, medmost registers those files unchanged."""
+
+from __future__ import annotations
+
+import json
+from base64 import b64encode
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any
+
+import pytest
+from lxml import etree
+
+from contract.system_harness import MemoryVault
+from medmost.domain.record import Side
+from medmost.features.federal.documents.drafts import DraftBuilder
+from medmost.store.records import pairs
+from medmost.store.transaction import Transaction
+from medmost.systems.clock import MachineClock
+from medmost.systems.connect import connect_emias
+from medmost.systems.contract import SignedFile
+from medmost.systems.http.transport import HttpRequest, HttpResponse
+from medmost.systems.settings import EmiasSettings
+from support.documents.clinic import clinic, deliver, record, signature
+from support.documents.samples import CREATED, EDITIONS
+from support.fakes.remd import Register
+from support.memory.app import ManualClock, MemoryEnv
+
+
+class SignedFileSource:
+    """A fake source of signed files from EMIAS. `files` is keyed by the EMIAS record ID."""
+
+    def __init__(self) -> None:
+        self.files: dict[str, SignedFile] = {}
+
+    async def signed_file(self, kind: str, ref: str) -> SignedFile | None:
+        return self.files.get(ref)
+
+
+async def signed_document(
+    env: MemoryEnv, directory: Path, ref: str, version: int, other_policy: bytes = b""
+) -> SignedFile:
+    """Return a record's document as signed in EMIAS, optionally with `other_policy` as its policy number."""
+
+    def make(tx: Transaction) -> tuple[bytes, str]:
+        ids = pairs.ids_in_states(tx, ["result"], ["behind", "level"], 10)
+        rows = pairs.by_ids(tx, env.context.cipher, ids).values()
+        row = next(row for row in rows if row.pair.side(Side.EMIAS).ref == ref)
+        draft = DraftBuilder(env.context, EDITIONS).build(tx, row, version, created_at=CREATED.timestamp())
+        assert draft.problems == ()
+        return draft.body, draft.doctor
+
+    file, doctor = await env.database.read(make)
+    file = file.replace(b"7756410834100001", other_policy or b"7756410834100001")
+    return SignedFile(file, await signature(directory, file, doctor))
+
+
+async def test_signed_file_is_registered_unchanged(tmp_path: Path) -> None:
+    register = Register()
+    emias = SignedFileSource()
+    clock = ManualClock()
+    async with clinic(tmp_path, clock=clock, remd=register.at(tmp_path), emias=emias) as env:
+        register.connect(env)
+        ref = env.emias.put("result", record("result"))
+        await deliver(env)
+        assert (register.received, await env.states("result")) == ([], {"behind": 1})  # not signed yet
+        for version, text in ((1, "Первое"), (2, "Второе")):
+            env.emias.edit("result", ref, conclusion=text)
+            await deliver(env)
+            emias.files[ref] = await signed_document(env, tmp_path, ref, version)
+            clock.at += 301
+            await deliver(env)
+            await register.work()
+            assert await env.states("result") == {"level": 1}
+            assert list(register.registered.values())[-1] == emias.files[ref].file
+        assert len(register.registered) == 2
+
+
+async def test_file_of_another_patient_is_quarantined(tmp_path: Path) -> None:
+    register = Register()
+    emias = SignedFileSource()
+    clock = ManualClock()
+    async with clinic(tmp_path, clock=clock, remd=register.at(tmp_path), emias=emias) as env:
+        register.connect(env)
+        ref = env.emias.put("result", record("result"))
+        await deliver(env)
+        emias.files[ref] = await signed_document(env, tmp_path, ref, 1, b"7756410834100002")
+        clock.at += 301
+        await deliver(env)
+        assert (register.received, await env.states("result")) == ([], {"quarantined": 1})
+
+
+async def test_signed_file_is_requested_as_the_system_file_specifies() -> None:
+    urls: list[str] = []
+
+    class FakeTransport:
+        async def __call__(self, request: HttpRequest) -> HttpResponse:
+            body: dict[str, Any] = {"access_token": "t", "expires_in": 3600}
+            if "updatedSince" in request.url:  # the health check that verifies a 404 without an error code
+                body = {"items": [], "serverTime": "2026-11-23T10:00:00+03:00"}
+            elif "/oauth/" not in request.url:
+                urls.append(request.url)
+                signatures = {"doctor": b64encode(b"d").decode()}
+                body = {"file": b64encode(b"<x/>").decode(), "signatures": signatures}
+            status = 404 if request.url.endswith("unsigned/document") else 200
+            return HttpResponse(status, {"Content-Type": "application/json"}, json.dumps(body).encode())
+
+        async def close(self) -> None: ...
+
+    credentials = dict.fromkeys(("client_id", "client_secret", "api_key", "webhook_secret"), "x")
+    settings = EmiasSettings(
+        base_url="https://emias.example.org", collections={"result": "results"}, **credentials
+    )
+    emias = connect_emias(settings, MemoryVault(), MachineClock(), transport=FakeTransport())
+    assert await emias.signed_file("result", "r-1") == SignedFile(b"<x/>", b"d")
+    assert await emias.signed_file("result", "unsigned") is None
+    assert urls[0] == "https://emias.example.org/api/v1/results/r-1/document"
+
+
+def _set(path: str, attribute: str, value: str) -> Callable[[etree._Element], None]:
+    return lambda root: root.find(path).set(attribute, value)
+
+
+def _remove(*paths: str) -> Callable[[etree._Element], None]:
+    def remove(root: etree._Element) -> None:
+        for element in [root.find(path) for path in paths]:
+            element.getparent().remove(element)
+
+    return remove
+
+
+SNILS = ".//{*}patientRole/{*}id[@root='1.2.643.100.3']"
+BIRTH = ".//{*}birthTime"
+POLICY = ".//{*}InsurancePolicy"
+
+
+@pytest.mark.parametrize(
+    ("change", "state"),
+    [
+        (_set(SNILS, "extension", "087-654-303 00"), "quarantined"),
+        (_set(BIRTH, "value", "19010101"), "quarantined"),
+        (_remove(SNILS), "refused"),
+        (_remove(BIRTH), "refused"),
+        (_remove(SNILS, POLICY), "refused"),
+        (_set("{*}effectiveTime", "value", "20261201"), "refused"),
+        (_remove(POLICY), "level"),  # paid care
+        (_set("{*}effectiveTime", "value", "202612011100+04"), "level"),
+    ],
+)
+async def test_file_is_registered_only_for_the_same_snils_and_birth_date(
+    tmp_path: Path, change: Callable[[etree._Element], None], state: str
+) -> None:
+    register = Register()
+    emias = SignedFileSource()
+    clock = ManualClock()
+    async with clinic(tmp_path, clock=clock, remd=register.at(tmp_path), emias=emias) as env:
+        register.connect(env)
+        ref = env.emias.put("result", record("result"))
+        await deliver(env)
+        root = etree.fromstring((await signed_document(env, tmp_path, ref, 1)).file)
+        change(root)
+        file = etree.tostring(root, encoding="UTF-8")
+        emias.files[ref] = SignedFile(file, await signature(tmp_path, file))
+        clock.at += 301
+        await deliver(env)
+        await register.work()
+        assert (len(register.received), await env.states("result")) == (int(state == "level"), {state: 1})

@@ -1,0 +1,73 @@
+"""Equivalent conflicts are grouped by their values, and are resolved and undone together."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from medmost.features.daily_work.bulk import service as bulk
+from support.console.server import ConsoleEnv, console_env, policy
+
+
+async def create_conflicts(env: ConsoleEnv, *names: tuple[str, str]) -> None:
+    """Create a conflict on the last name for each (Gosuslugi, EMIAS) pair in `names`."""
+    backend = env.backend
+    refs = [backend.emias.put("policy", policy(number)) for number in range(len(names))]
+    await backend.synchronize()
+    gosuslugi_refs = {
+        backend.gosuslugi.doc("policy", ref)["Номер полиса"]: ref for ref in backend.gosuslugi.refs("policy")
+    }
+    for number, (gosuslugi, emias) in enumerate(names):
+        backend.emias.edit("policy", refs[number], lastName=emias)
+        backend.gosuslugi.edit("policy", gosuslugi_refs[policy(number)["policyNumber"]], Фамилия=gosuslugi)
+    await backend.synchronize()
+
+
+def gosuslugi_last_names(env: ConsoleEnv) -> list[str]:
+    gosuslugi = env.backend.gosuslugi
+    return sorted(str(gosuslugi.doc("policy", ref)["Фамилия"]) for ref in gosuslugi.refs("policy"))
+
+
+async def group_sizes(env: ConsoleEnv) -> list[int]:
+    return [row["alike"] for row in (await env.operate("conflicts.page", values=True))[1]["rows"]]
+
+
+async def test_one_decision_resolves_all_equivalent_conflicts(tmp_path: Path) -> None:
+    async with console_env(tmp_path, undo_seconds=10) as env:
+        await create_conflicts(
+            env, ("Семенов", "Семёнов"), ("Королев", "Королёв"), ("Ежова", "Чижова"), ("Ковалёв", "Ковалев")
+        )
+        assert await group_sizes(env) == [2, 2, 1, 1]
+        rows = (await env.operate("conflicts.page", values=True))[1]["rows"]
+        assert [row["likely"] for row in rows] == ["emias", "emias", "", "gosuslugi"]
+        assert {row["alike"] for row in (await env.operate("conflicts.page"))[1]["rows"]} == {0}
+        _, batch = await env.operate("conflicts.resolve_alike", id=rows[0]["id"], take="emias", undo=True)
+        assert (batch["state"], batch["result"]["done"], await group_sizes(env)) == ("done", 2, [1, 1])
+        _, undone = await env.operate("bulk.undo", id=batch["id"])
+        assert (undone["result"]["undone"], await group_sizes(env)) == (2, [2, 2, 1, 1])
+        await env.backend.synchronize()
+        assert gosuslugi_last_names(env) == ["Ежова", "Ковалёв", "Королев", "Семенов"]
+
+
+async def test_bulk_undo_reverts_changes_that_were_already_sent(tmp_path: Path) -> None:
+    async with console_env(tmp_path) as env:
+        await create_conflicts(env, ("Семенов", "Семёнов"), ("Королев", "Королёв"))
+        (first, _) = (await env.operate("conflicts.page"))[1]["rows"]
+        _, batch = await env.operate("conflicts.resolve_alike", id=first["id"], take="emias")
+        await env.backend.synchronize()
+        assert gosuslugi_last_names(env) == ["Королёв", "Семёнов"]
+        await env.operate("bulk.undo", id=batch["id"])
+        await env.backend.synchronize()
+        assert gosuslugi_last_names(env) == ["Королев", "Семенов"]
+        with pytest.raises(Exception, match="MM-BULK-OVER"):
+            await env.operate("bulk.undo", id=batch["id"])
+
+
+async def test_large_group_needs_a_second_user(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(bulk, "MAX_WITHOUT_APPROVAL", 1)
+    async with console_env(tmp_path) as env:
+        await env.create_conflicts(2)
+        (first, _) = (await env.operate("conflicts.page"))[1]["rows"]
+        _, batch = await env.operate("conflicts.resolve_alike", id=first["id"], take="emias", actor="anna")
+        assert (batch["state"], await group_sizes(env)) == ("proposed", [2, 2])

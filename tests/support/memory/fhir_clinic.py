@@ -10,9 +10,9 @@ from typing import Any
 
 from contract.system_harness import MemoryVault
 from medmost.domain.record import Fields, Observation, Reading, Side
-from medmost.features.federal.documents.dictionaries.fhir_state import FhirState
 from medmost.features.federal.documents.dictionaries.loader import DictionaryCache
 from medmost.mapping.load import KindFolders, load_mappings
+from medmost.sync.inbound.fhir_state import FhirState
 from medmost.systems.adapter.definition.language import SystemFile
 from medmost.systems.adapter.definition.load import shipped
 from medmost.systems.clock import MachineClock

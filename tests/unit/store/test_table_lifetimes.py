@@ -14,11 +14,11 @@ import pytest
 from medmost.dispatch import operate
 from medmost.domain.record import Side
 from medmost.domain.values.moscow_time import MOSCOW
-from medmost.features.federal.documents.dictionaries.fhir_state import FhirState
 from medmost.features.federal.documents.dictionaries.loader import DictionaryCache
 from medmost.store import erasure
 from medmost.store.records import links
 from medmost.sync.engine.housekeeping import run_housekeeping
+from medmost.sync.inbound.fhir_state import FhirState
 from support.console.server import app_of
 from support.documents.clinic import CHANNELS, deliver, load_dictionaries, send_documents, sign_all
 from support.documents.fhir_laboratory import BLOOD, laboratory, signed_report

@@ -34,5 +34,6 @@ Read `poll`, `webhooks` and `ingest` first. `medmost.sync.matching` finds the pa
 - `new_records` is the fast path for previously unknown records.
 - `ranges` and `linked_patients` serve lists that are read in parts or per patient.
 - `quick_read` reads the last seconds of a list between two polling cycles.
+- `fhir_state` gives the FHIR connector the stored state that it needs to read records.
 - `repair` reconciles the differences that an audit found.
 """

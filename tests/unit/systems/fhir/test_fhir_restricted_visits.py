@@ -7,9 +7,9 @@ from pathlib import Path
 import pytest
 
 from medmost.domain.record import Side
-from medmost.features.federal.documents.dictionaries.fhir_state import FhirState
 from medmost.features.federal.documents.dictionaries.loader import DictionaryCache
 from medmost.mapping import load_mappings
+from medmost.sync.inbound.fhir_state import FhirState
 from support.memory.app import MemoryEnv, memory_env
 from support.memory.fhir_clinic import (
     BOOKING,

@@ -10,8 +10,8 @@ import pytest
 from medmost.domain.errors import Refused, Transient
 from medmost.domain.record import Side
 from medmost.domain.traffic.rate_limits import Breaker
-from medmost.features.federal.documents.dictionaries.fhir_state import StoredMemberships
 from medmost.store.controls import safety_stops
+from medmost.sync.inbound.fhir_state import StoredMemberships
 from medmost.systems.fhir.identifiers import SNILS
 from medmost.systems.fhir.read_log import ReadLog
 from medmost.systems.fhir.removed_slots import LATEST_SCHEDULES

@@ -2,15 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from functools import partial
+from typing import Generic, Protocol, TypeVar
 
 from medmost.crypto.cipher import Cipher
 from medmost.domain.reasons import Reason, reasons_of
 from medmost.domain.record import Doc, Observation, Side, StoredVersion
 from medmost.domain.states import PairState, Presence
-from medmost.features.federal.documents.dictionaries.loader import DictionaryCache
-from medmost.features.federal.documents.dictionaries.model import Dictionary
 from medmost.store.database import Database
 from medmost.store.records import memberships, pairs, slot_log
 from medmost.store.records import refs as record_refs
@@ -20,11 +19,27 @@ from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.working_set import WorkingSet
 
 
-class FhirState:
+class Dictionary(Protocol):
+    """An official dictionary. `sample` marks a small, unofficial extract for the simulator."""
+
+    @property
+    def sample(self) -> bool: ...
+
+
+DictionaryT_co = TypeVar("DictionaryT_co", bound=Dictionary, covariant=True)
+
+
+class Dictionaries(Protocol[DictionaryT_co]):
+    """The loaded official dictionaries, which the feature `documents` provides."""
+
+    def get_many(self, tx: Transaction, oids: Iterable[str]) -> Mapping[str, DictionaryT_co]: ...
+
+
+class FhirState(Generic[DictionaryT_co]):
     """A `systems.fhir.reader.LocalState`. `samples` allows the simulator's sample dictionaries."""
 
     def __init__(
-        self, database: Database, context: Context, cache: DictionaryCache, *, samples: bool
+        self, database: Database, context: Context, cache: Dictionaries[DictionaryT_co], *, samples: bool
     ) -> None:
         self._database = database
         self._context = context
@@ -32,7 +47,7 @@ class FhirState:
         self._samples = samples
         self.memberships = StoredMemberships(database, context.cipher)
 
-    async def dictionaries(self, oids: Collection[str]) -> dict[str, Dictionary]:
+    async def dictionaries(self, oids: Collection[str]) -> dict[str, DictionaryT_co]:
         loaded = await self._database.read(lambda tx: self._cache.get_many(tx, oids))
         return {
             oid: dictionary for oid, dictionary in loaded.items() if self._samples or not dictionary.sample

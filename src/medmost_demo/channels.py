@@ -20,8 +20,8 @@ from medmost.features.citizens.links.schemas import ImportLinks
 from medmost.features.daily_work.status.schemas import ShowStatus
 from medmost.features.federal.booking.schemas import ShowBookings
 from medmost.features.federal.documents.schemas import ListDocuments
+from medmost.features.reconciliation.audit.cli import print_audit
 from medmost.features.reconciliation.audit.schemas import AuditNow
-from medmost.features.reconciliation.migration.cli import print_audit
 from medmost.server.run import serve_app
 from medmost.store.channels import policy_checks
 from medmost.store.records import backlog

@@ -30,8 +30,8 @@ from medmost.domain.errors import Fatal, MedmostError
 from medmost.features.administration.users.schemas import AddUser
 from medmost.features.citizens.links.schemas import ImportLinks
 from medmost.features.daily_work.status.schemas import Status
+from medmost.features.reconciliation.audit.cli import print_audit
 from medmost.features.reconciliation.audit.schemas import AuditNow
-from medmost.features.reconciliation.migration.cli import print_audit
 from medmost.features.reconciliation.migration.schemas import Migrate, MigrationResult
 from medmost.files.access import to_file_error
 from medmost.i18n.choices import PAIR_STATE_LABELS

@@ -30,7 +30,8 @@ from medmost.features.daily_work.status.cli import (
 )
 from medmost.features.daily_work.status.schemas import ShowShift, ShowStatus, SyncNow
 from medmost.features.daily_work.tasks.cli import tasks
-from medmost.features.reconciliation.migration.cli import audit, migrate
+from medmost.features.reconciliation.audit.cli import audit
+from medmost.features.reconciliation.migration.cli import migrate
 from medmost.features.records.conflicts.cli import conflicts_app
 from medmost.features.records.failed_deliveries.cli import failed_deliveries_app
 from medmost.features.records.pairs.cli import pairs_app

@@ -20,8 +20,8 @@ from medmost.dispatch import operate
 from medmost.domain.errors import Fatal
 from medmost.domain.record import Side
 from medmost.features.reconciliation.audit import sliced
+from medmost.features.reconciliation.audit.cli import print_audit
 from medmost.features.reconciliation.audit.schemas import AuditResult
-from medmost.features.reconciliation.migration.cli import print_audit
 from medmost.features.rollout.double_entry import review
 from medmost.store.controls import comparisons
 from medmost.terminal.output import out

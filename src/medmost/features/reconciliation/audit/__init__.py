@@ -15,6 +15,7 @@ replaces the first two steps for each.
 `service` handles the requests. `repair` plans and applies fixes, and `report` and `period_report` export the
 results. `schedule` queues the nightly audit.
 
+- Commands: `medmost audit`
 - Pages: `/runs`, `/runs/{what}/{id}`
 - Tables: `audit_coverage`
 """

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
+from medmost.features.reconciliation.audit.cli import print_audit as audited
 from medmost.features.reconciliation.audit.report import finding_rows
 from medmost.features.reconciliation.audit.schemas import AuditFinding, AuditResult
-from medmost.features.reconciliation.migration.cli import print_audit as audited
 from medmost.mapping import load_mappings
 from medmost.terminal.output import out
 from support.responses import response

@@ -9,11 +9,11 @@ import pytest
 
 from medmost.dispatch import operate
 from medmost.domain.record import Side
+from medmost.features.reconciliation.audit.cli import print_audit
 from medmost.features.reconciliation.audit.compare import Classifier
 from medmost.features.reconciliation.audit.confirmation import Confirmer
 from medmost.features.reconciliation.audit.repair import repair as repair_findings
 from medmost.features.reconciliation.audit.schemas import MISSING_AT, AuditFinding, AuditResult
-from medmost.features.reconciliation.migration.cli import print_audit
 from medmost.store.controls import stages
 from medmost.terminal.output import out
 from support.console.server import app_of

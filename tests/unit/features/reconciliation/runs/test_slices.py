@@ -27,10 +27,10 @@ from medmost.dispatch import run
 from medmost.domain.errors import Transient
 from medmost.domain.record import Side
 from medmost.features.reconciliation.audit import compare, sliced
+from medmost.features.reconciliation.audit.cli import print_audit
 from medmost.features.reconciliation.audit.schemas import AuditNow, AuditResult, Scope
 from medmost.features.reconciliation.audit.service import audit_now
 from medmost.features.reconciliation.migration import slices as migration_slices
-from medmost.features.reconciliation.migration.cli import print_audit
 from medmost.features.reconciliation.migration.recent import RecentRecords
 from medmost.features.reconciliation.migration.schemas import Migrate, MigrationResult
 from medmost.features.reconciliation.migration.service import migrate

@@ -39,6 +39,8 @@ ALIASES = {
     "way": "sync/**/*",
 }
 MIN_SCORE = 0.9
+COVERAGE_TEST = "test_domain_coverage"
+"""This test would count the mutants as branches that no test covers."""
 SUPPORT_DIRECTORIES = ("tests", "tools")
 
 
@@ -60,7 +62,7 @@ def prepare(files: list[Path], tests: list[str], seconds: float) -> None:
         "source_paths": ["src"],
         "only_mutate": [str(file.relative_to(ROOT)) for file in files],
         "also_copy": [*SUPPORT_DIRECTORIES, "hatch_build.py"],
-        "pytest_add_cli_args": ["-m", "not slow", "-W", "ignore"],
+        "pytest_add_cli_args": ["-m", "not release", "-k", f"not {COVERAGE_TEST}", "-W", "ignore"],
         "pytest_add_cli_args_test_selection": tests or [f"tests/unit/{layer}" for layer in layers],
         "timeout_constant": seconds,
         "use_git_change_detection": False,

@@ -33,6 +33,8 @@ from support.console.server import console_env
 from support.e2e.smtp_server import MailHandler, mail_server
 from support.paths import ROOT
 
+pytestmark = pytest.mark.slow
+
 SMART = "{by: smart, key_id: KID, form: {scope: system/*.cruds}}"
 BASIC = "Basic bWVkbW9zdDpzM2NyZXQ="
 SESSION = "{by: session, at: /token, "

@@ -25,6 +25,8 @@ from medmost.systems.settings import EmiasSettings
 from medmost_demo.fhir_clinic import FHIR_KINDS
 from support.memory.fhir import BASE, FhirServer
 
+pytestmark = pytest.mark.slow
+
 FHIR = shipped("fhir-r4")
 KINDS = load_mappings(FHIR_KINDS)
 OMS = "https://fhir.ru/ig/core/systems/oms"

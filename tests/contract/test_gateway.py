@@ -12,6 +12,8 @@ from contract.system_harness import SystemHarness, change, running
 from medmost.domain.errors import Transient
 from medmost.domain.record import Side
 
+pytestmark = pytest.mark.slow
+
 Page = Callable[[web.BaseRequest], web.Response | None]
 """A function that returns the gateway's own response, or None to forward the request."""
 

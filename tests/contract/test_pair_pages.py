@@ -22,6 +22,8 @@ from medmost.store.rows import insert_statement
 from medmost.store.transaction import Transaction
 from support import query_plans
 
+pytestmark = pytest.mark.slow
+
 PAGE = 25
 END_MS = 2**62
 KINDS = ("policy", "result", "visit")

@@ -51,6 +51,8 @@ from medmost.store.transaction import Rows, Transaction
 from support.databases import FreshDatabase
 from support.stored_links import all_links
 
+pytestmark = pytest.mark.slow
+
 CIPHER = Cipher(bytes(range(32)))
 TABLES = sorted(table.name for table in metadata.sorted_tables)
 

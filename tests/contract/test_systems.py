@@ -20,6 +20,8 @@ from medmost.features.setup.connect.system_probe import PAGE_SIZE, SystemProbe
 from medmost.mapping.load import load_mappings
 from medmost.systems.adapter.definition.load import SHIPPED, shipped
 
+pytestmark = pytest.mark.slow
+
 AnyHarness = SystemHarness | FhirHarness
 REMOTES: dict[str, Callable[[], AbstractAsyncContextManager[AnyHarness]]] = {
     "emias": partial(running, Side.EMIAS),

@@ -12,6 +12,8 @@ from medmost.domain.record import Side
 from medmost.domain.values.moscow_time import MOSCOW
 from medmost.systems.http.repeats import without_repeats
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture(params=list(Side))
 async def remote(request: pytest.FixtureRequest) -> AsyncIterator[SystemHarness]:

@@ -11,6 +11,8 @@ import typer
 from medmost.cli.lazy_commands import prune_commands
 from medmost.cli.main import app
 
+pytestmark = pytest.mark.slow
+
 SLOW_IMPORTS = (
     "asyncio",
     "cryptography",

@@ -14,6 +14,8 @@ from hypothesis import strategies as st
 
 from medmost.domain.rollout import criteria
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture(scope="module")
 def stats() -> ModuleType:

@@ -23,6 +23,8 @@ from medmost.domain.identity import (
 )
 from support.people import ALENA, ENP, OTHER_ENP, OTHER_SNILS, SNILS, THIRD_ENP, variant
 
+pytestmark = pytest.mark.slow
+
 
 def describe_verdict(a: Person, b: Person) -> str:
     verdict = same_person(a, b)

@@ -6,12 +6,15 @@ import copy
 from typing import Any
 
 import msgspec
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
 from medmost.domain.kinds import Field, Kind, Owner, Style
 from medmost.domain.merge import MergeResult, merge, update_baselines
 from medmost.domain.record import BOTH, Pair, Side, SideState
+
+pytestmark = pytest.mark.slow
 
 VALUES = st.sampled_from(["a", "b", "c", None])
 STATES = st.sampled_from(["booked", "arrived", "fulfilled", "cancelled", None])

@@ -18,6 +18,8 @@ from support import merge_cases as cases
 from support import merge_oracle as oracle
 from support.merge_oracle import EMIAS, GOSUSLUGI, UNSET, Spec
 
+pytestmark = pytest.mark.slow
+
 SAMPLES = int(
     os.environ.get("MEDMOST_MERGE_SAMPLES") or (1_000_000 if os.environ.get("MEDMOST_FULL") else 150_000)
 )

@@ -82,7 +82,7 @@ ODD_VALUES = (
     b";",
     b"\r",
 )
-pytestmark = pytest.mark.timeout(7200)
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(7200)]
 
 
 def mutate(rng: random.Random, body: bytes) -> bytes:

@@ -22,6 +22,8 @@ from medmost.mapping.dates import read_instant_iso, read_time_iso
 from medmost.mapping.language import FieldRule, RowField
 from support.unmarked import read_unmarked
 
+pytestmark = pytest.mark.slow
+
 MAPPINGS = load_mappings()
 KIND_SIDES = [(kind, side) for kind in MAPPINGS for side in BOTH]
 few_examples = settings(deadline=None, max_examples=15, suppress_health_check=[HealthCheck.too_slow])

@@ -23,6 +23,8 @@ from medmost.mapping.value_errors import BadValue, missing
 from support.unmarked import read_unmarked
 from support.value_domains import CLASSES, MISSING, classes_of, draws
 
+pytestmark = pytest.mark.slow
+
 DRAWS = int(os.environ.get("MEDMOST_DRAWS", "2000"))
 MAPPINGS = load_mappings()
 

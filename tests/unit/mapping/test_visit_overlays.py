@@ -11,6 +11,8 @@ from medmost.mapping import load_mappings
 from medmost.mapping.later_fields import DOCUMENT_FIELDS, LATER_FIELDS
 from medmost.mapping.version import meaning, widens
 
+pytestmark = pytest.mark.slow
+
 FIELDS_OF_FIRST_RELEASE = 89
 
 

@@ -14,6 +14,8 @@ import yaml
 
 from support.paths import ROOT
 
+pytestmark = pytest.mark.slow
+
 ASSESSMENTS: dict[str, dict[str, Any]] = yaml.safe_load((ROOT / "docs/asvs.yaml").read_text(encoding="utf-8"))
 LINT = tomllib.loads((ROOT / "pyproject.toml").read_text(encoding="utf-8"))["tool"]["ruff"]["lint"]
 REQUIREMENTS = """

@@ -77,7 +77,10 @@ UNITS = {
 MAY_BE_ZERO = ("growth.sqlite.idle", "workers.2.locked")
 TIMEOUT_SECONDS = 1200  # the run needs two CPU minutes, and shares two cores with the other tests
 
-pytestmark = pytest.mark.timeout(TIMEOUT_SECONDS + 60)  # each subprocess has its own timeout
+pytestmark = [
+    pytest.mark.slow,
+    pytest.mark.timeout(TIMEOUT_SECONDS + 60),  # each subprocess has its own timeout
+]
 
 
 def smoke_test(folder: Path, *arguments: str) -> set[str]:

@@ -11,6 +11,8 @@ import pytest
 
 from support.paths import ROOT
 
+pytestmark = pytest.mark.slow
+
 FEATURE = """\
 from medmost.domain.kinds import Kind
 from medmost.domain.merge import merge

@@ -16,6 +16,8 @@ from medmost.metrics import Metrics
 from support.e2e.production import missing
 from support.paths import ROOT
 
+pytestmark = pytest.mark.slow
+
 DEPLOY = ROOT / "deploy"
 SERVICES = yaml.safe_load((DEPLOY / "compose.yaml").read_text(encoding="utf-8"))["services"]
 UNITS = sorted((DEPLOY / "systemd").iterdir())

@@ -26,6 +26,8 @@ from medmost_stand import faults
 from medmost_stand.main import settings_of
 from support.paths import ROOT
 
+pytestmark = pytest.mark.slow
+
 DOCS = ROOT / "docs"
 LANGUAGES = ("ru", "en")
 PAGES = sorted(DOCS.rglob("*.md"))

@@ -14,6 +14,8 @@ from medmost_stand.main import _parser
 from support.documented_commands import PAGES, calls, shell_lines
 from support.paths import ROOT
 
+pytestmark = pytest.mark.slow
+
 COMMAND = typer.main.get_command(app)
 EXAMPLES = dict.fromkeys(("ID", "IDS", "N", "PAIR", "NUMBER", "НОМЕР", "RUN"), "17") | {"SHELL": "bash"}
 """Sample values for placeholders whose values the program validates."""

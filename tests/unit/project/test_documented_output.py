@@ -9,6 +9,8 @@ import pytest
 from support.documented_output import examples, stale_examples
 from support.e2e.guides import guide_names, read_guide
 
+pytestmark = pytest.mark.slow
+
 PAGE = """```console
 $ medmost audit
 Run 2 at 01:13, version 9df295032c50

@@ -16,6 +16,8 @@ from chaos.proxy import Proxy
 from medmost.queue.contract import SCHEMA_VERSION, _Envelope
 from support.leak_check import PersonalData, Stream
 
+pytestmark = pytest.mark.slow
+
 ANNA = {
     "policy_number": "7756410834123459",
     "snils": "112-233-445 95",

@@ -12,6 +12,8 @@ from tools.libraries import Open, Promise
 
 from support.paths import ROOT
 
+pytestmark = pytest.mark.slow
+
 TODAY = date(2030, 5, 31)
 
 

@@ -15,6 +15,8 @@ import pytest
 
 from support.installs import UV, create_environment, import_statements, run
 
+pytestmark = pytest.mark.slow
+
 BUILD_SDIST = """
 import functools, gzip, sys
 from hatchling import build

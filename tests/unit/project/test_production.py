@@ -17,6 +17,8 @@ from tools.libraries import locked_in
 from support.installs import UV, create_environment, import_statements, run
 from support.paths import ROOT
 
+pytestmark = pytest.mark.slow
+
 EXCLUDED_PACKAGES = ("medmost_stand", "medmost_demo")
 NEEDED_BY_OTHERS = {"multidict", "tzdata"}
 """Indirect dependencies, required by aiohttp and zoneinfo."""

@@ -10,6 +10,8 @@ import pytest
 from medmost.systems.contract import System
 from support.paths import ROOT
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.mark.parametrize("language", ["en", "ru"])
 def test_documented_names_import(language: str) -> None:

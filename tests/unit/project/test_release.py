@@ -15,6 +15,8 @@ from medmost import __version__
 from support.installs import TEMPORARY_INSTALLATION
 from support.paths import ROOT
 
+pytestmark = pytest.mark.slow
+
 CHANGELOG = """# Changelog
 
 ## [Unreleased]

@@ -12,6 +12,8 @@ import pytest
 
 from support.paths import ROOT
 
+pytestmark = pytest.mark.slow
+
 SOURCES = sorted(path for path in (ROOT / "src").rglob("*.py") if "medmost_stand" not in path.parts)
 WEAK_ALGORITHMS = {"md5", "sha1", "ECB", "CBC", "TripleDES", "ARC4", "PKCS1v15", "telnetlib", "ftplib"}
 ALLOWED_WEAK_USES = {

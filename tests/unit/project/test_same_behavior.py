@@ -12,6 +12,8 @@ from tools.behavior.comparison import Comparison
 
 from support.paths import ROOT
 
+pytestmark = pytest.mark.slow
+
 COPIED = (
     "src/medmost",
     "tests/simulation",

@@ -9,6 +9,8 @@ from benchmarks.scale.verdict import Measurement, Statement
 
 from medmost.dispatch import REQUESTS
 
+pytestmark = pytest.mark.slow
+
 
 def costing(buffers: int, name: str = "page /", text: str = "SELECT 1") -> dict[str, Measurement]:
     return {name: Measurement({hash(text): Statement(buffers, text)})}

@@ -14,6 +14,8 @@ from psycopg.types.numeric import Float8, Int8
 from medmost.domain.wait_reasons import WaitReason
 from medmost.store.backends.postgresql_arrays import packed
 
+pytestmark = pytest.mark.slow
+
 PLAIN = st.text(st.characters(exclude_characters="\x00", exclude_categories=["Cs"]))
 KINDS: dict[str, tuple[st.SearchStrategy[Any], Callable[[Any], Any]]] = {
     "bigint": (st.integers(-(2**63), 2**63 - 1), Int8),

@@ -16,6 +16,8 @@ from medmost.sync.pairs.dictionaries import dictionaries_of
 from support.memory.app import MemoryEnv, memory_env
 from support.memory.erasure import ANNA, NAMES, populate_patients, result
 
+pytestmark = pytest.mark.slow
+
 
 async def read_all(env: MemoryEnv) -> list[Pair]:
     """Read every pair as a new process would, without cached dictionaries."""

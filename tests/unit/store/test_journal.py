@@ -21,6 +21,8 @@ from medmost.store.history.journal_chain import START, chain
 from medmost.store.schema import upgrade
 from support.older_states import older_state
 
+pytestmark = pytest.mark.slow
+
 CIPHER = Cipher(bytes(range(32)))
 WRITERS = ("main", "worker")
 

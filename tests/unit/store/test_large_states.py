@@ -22,6 +22,8 @@ from medmost.sync.outbound.claim import claim
 from support.memory.app import MemoryEnv, memory_env
 from support.memory.large_states import KNOWN, cost_of_passes, known_policies
 
+pytestmark = pytest.mark.slow
+
 CLAIMED = 16
 NUMBERS = (
     "WITH RECURSIVE numbers(number) AS (SELECT 1 UNION ALL SELECT number + 1 FROM numbers WHERE number < ?)"

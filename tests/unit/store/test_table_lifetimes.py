@@ -42,6 +42,8 @@ from support.memory.systems import MemorySystem
 from support.privacy import tables
 from support.privacy.search import marks_by_table, plain_rows
 
+pytestmark = pytest.mark.slow
+
 YEARS_OF_RETENTION = 30
 REFERENCES = ("pair", "other", "link", "patient_index", "policy_index")
 """The columns by which a row can refer to a patient."""

@@ -23,6 +23,8 @@ from support.engine.bench import LOST, NUMBER, Bench
 from support.stepped.systems import Behavior, Webhook
 from support.stepped.world import CIPHER
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture
 def make_bench(tmp_path: Path) -> Iterator[Callable[..., Bench]]:

@@ -17,6 +17,8 @@ from medmost.systems.adapter.paging.links import next_link
 from medmost.systems.http.transport import HttpResponse
 from support.fakes.paged_api import START, PagedApi
 
+pytestmark = pytest.mark.slow
+
 METHODS = [
     *((by, style) for by in ("link", "token") for style in ("page", "offset", "encoded", "keyset")),
     ("border", "page"),

@@ -28,6 +28,8 @@ from medmost.systems.http.transport import HttpRequest, HttpResponse, ResponseTo
 from medmost.systems.settings import EmiasSettings
 from support.memory.fhir_clinic import MAPPINGS, Clinic, directory
 
+pytestmark = pytest.mark.slow
+
 LIMIT = 100_000
 QUERY = {"since": "{since}", "size": "{size}"}
 STYLES: dict[str, dict[str, Any]] = {

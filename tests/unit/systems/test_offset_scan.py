@@ -10,6 +10,8 @@ from medmost.domain.errors import Transient
 from medmost.domain.values.moscow_time import MOSCOW
 from medmost.systems.adapter.paging.offset_scan import ListResponse, ScanPosition, walk
 
+pytestmark = pytest.mark.slow
+
 START = datetime(2026, 11, 23, 10, tzinfo=MOSCOW)
 
 

@@ -20,6 +20,8 @@ from medmost.systems.adapter.definition.load import shipped, shipped_names
 from medmost.systems.error_mapping import RemoteError, error_for_status
 from support.memory.app import ManualClock, MemoryEnv, mappings, memory_env
 
+pytestmark = pytest.mark.slow
+
 MEANINGS = set(get_args(Meaning))
 SOURCE = Path(medmost.__file__).parent
 

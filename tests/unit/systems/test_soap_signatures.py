@@ -27,6 +27,8 @@ from medmost.systems.soap.signatures import SignatureError, check_signature
 from medmost_stand.auth.credentials import gost_pair
 from support.signing_keys import ecdsa_files
 
+pytestmark = pytest.mark.slow
+
 NOW = datetime(2026, 12, 1, 7, 15, tzinfo=UTC)
 ADDRESSING = Addressing(
     client_entity_id="5d1a6f0e",

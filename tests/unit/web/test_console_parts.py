@@ -32,6 +32,8 @@ from medmost.web.guards import safe_redirect_target
 from medmost.web.rendering import template_directories
 from medmost.web.responses import status_of
 
+pytestmark = pytest.mark.slow
+
 SOURCES = Path(conflict_pages.__file__).parents[3]
 TEMPLATES = [path for directory in template_directories() for path in sorted(directory.glob("*.html"))]
 CELL = st.text(st.characters(codec="utf-8", exclude_categories=("Cs", "Cc")), max_size=20)

@@ -12,6 +12,8 @@ from medmost.features.daily_work.tasks.causes import CAUSES
 from medmost.i18n.names import Lang
 from medmost.i18n.safety_stops import DRIFTS, REASONS
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.mark.parametrize("lang", ["ru", "en"])
 def test_every_incident_code_has_a_meaning_and_a_remedy(lang: Lang) -> None:

@@ -20,6 +20,8 @@ from support.memory.drift import ended, held_fields
 from support.memory.patients import records
 from support.memory.unannounced_clinic import DAY, WITH_VISITS, sample, stops, synchronized
 
+pytestmark = pytest.mark.slow
+
 AUDIT = AuditSettings()
 
 

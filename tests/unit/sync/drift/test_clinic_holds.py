@@ -26,6 +26,8 @@ from support.memory.patients import PATIENTS, document, records, register_patien
 from support.memory.results import withdraw_consent
 from support.memory.unannounced_clinic import WITH_VISITS, synchronized
 
+pytestmark = pytest.mark.slow
+
 CONCLUSION = FieldKey(Side.EMIAS, "result", "conclusion")
 RESULT_IDS = "SELECT id FROM pair WHERE kind = 'result'"
 

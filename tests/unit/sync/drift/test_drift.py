@@ -30,6 +30,8 @@ from support.memory.drift import (
     reshape,
 )
 
+pytestmark = pytest.mark.slow
+
 
 async def test_renamed_key_holds_only_that_field(tmp_path: Path) -> None:
     async with policy_env(tmp_path) as env:

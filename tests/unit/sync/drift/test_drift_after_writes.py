@@ -33,6 +33,8 @@ from support.memory.drift import (
     reshape,
 )
 
+pytestmark = pytest.mark.slow
+
 
 def hide_field(field: str) -> Callable[[Doc], Any]:
     return lambda doc: doc.pop(field, None)

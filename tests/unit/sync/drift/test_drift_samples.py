@@ -18,6 +18,8 @@ from support.memory.drift import (
     reshape,
 )
 
+pytestmark = pytest.mark.slow
+
 EMAIL = "Электронная почта"
 NOTE = """
 extends: policy

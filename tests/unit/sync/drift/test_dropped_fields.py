@@ -14,6 +14,8 @@ from support.memory.app import MemoryEnv
 from support.memory.drift import COUNT, POLICY, events, held_fields, partner, policy_env, reshape
 from support.memory.optional_fields import create_policies_with_field
 
+pytestmark = pytest.mark.slow
+
 DROP_METHODS: dict[str, Callable[[Doc], Any]] = {
     "null": lambda doc: doc.update(secondName=None),
     "empty": lambda doc: doc.update(secondName=""),

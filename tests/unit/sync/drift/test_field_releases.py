@@ -33,6 +33,8 @@ from support.memory.drift import (
     policy_env,
 )
 
+pytestmark = pytest.mark.slow
+
 PART = 10
 PHONE = SchemaChange(what="lost", risk="breaking", field="phone", at="phone")
 

@@ -10,7 +10,7 @@ import pytest_asyncio
 
 from support.console.server import ConsoleEnv, console_env, policy
 
-pytestmark = pytest.mark.asyncio(loop_scope="module")
+pytestmark = [pytest.mark.slow, pytest.mark.asyncio(loop_scope="module")]
 INVALID_VALUE = {"birthDate": "1980-02-31", "sex": "Z"}
 
 

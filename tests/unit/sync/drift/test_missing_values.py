@@ -30,6 +30,8 @@ from support.memory.drift import (
 from support.memory.optional_fields import create_policies_with_field
 from support.memory.patients import ANNA, BORIS, records, register_patients, result, stops
 
+pytestmark = pytest.mark.slow
+
 LOSSES = {"absent": lambda doc: doc.pop("email", None), "empty": lambda doc: doc.update(email="")}
 
 

@@ -19,6 +19,8 @@ from support.memory.drift import ended, gosuslugi_ref_for, held_fields, partner,
 from support.memory.optional_fields import COUNT, create_policies_with_field, value
 from support.memory.systems import MemorySystem
 
+pytestmark = pytest.mark.slow
+
 
 @contextmanager
 def renamed_field(system: MemorySystem, old: str, new: str) -> Iterator[None]:

@@ -25,6 +25,8 @@ from support.memory.drift import (
 )
 from support.memory.optional_fields import COUNT, WITH_FIELD, create_policies_with_field, value
 
+pytestmark = pytest.mark.slow
+
 
 def rename_key(old: str, new: str) -> Callable[[Doc], Any]:
     """Return a function that renames a key at any depth, if the record has it."""

@@ -19,6 +19,8 @@ from support.memory.horizon import DAY, dated, prune, started
 from support.memory.patients import results
 from support.memory.samples import POLICY_NUMBER
 
+pytestmark = pytest.mark.slow
+
 OTHER_NUMBER = "7752410895000045"
 
 

@@ -15,6 +15,8 @@ from support.memory.results import differences, withdraw_consent
 from support.memory.samples import POLICY_NUMBER, document
 from support.seeds import seeds
 
+pytestmark = pytest.mark.slow
+
 LINES = (
     "Биоматериал: биоптат левой молочной железы",
     "Биоматериал: биоптат правой молочной железы",

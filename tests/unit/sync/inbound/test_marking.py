@@ -29,6 +29,8 @@ from support.memory.fhir_clinic import Clinic, coded, observation, patient, ref,
 from support.memory.results import differences, repair, withdraw_consent
 from support.memory.samples import POLICY_NUMBER, document
 
+pytestmark = pytest.mark.slow
+
 CORRECTED = r"Результат исправлен \d\d\.\d\d\.\d{4} \d\d:\d\d"
 
 

@@ -20,6 +20,8 @@ from support.clocks import ManualClock
 from support.stepped.users import CREATED_AT, KINDS, PATIENTS, UNLINKED_PATIENT, Lineage, Users
 from support.stepped.world import BlockingDatabase, database_template
 
+pytestmark = pytest.mark.slow
+
 MAPPINGS = load_mappings()
 SLOTS = 12
 SIZE = 40

@@ -16,6 +16,8 @@ from medmost.sync.pairs.context import Context, MappedObservation
 from support.engine.bench import Bench
 from support.stepped.systems import Behavior
 
+pytestmark = pytest.mark.slow
+
 COUNT = 200
 
 

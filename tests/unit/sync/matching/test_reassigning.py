@@ -30,6 +30,8 @@ from support.memory.app import ManualClock, MemoryEnv, memory_env
 from support.memory.patients import visits
 from support.stored_links import all_links
 
+pytestmark = pytest.mark.slow
+
 MAPPINGS = load_mappings()
 ANNA = "7756410834123459"
 BORIS = "7752410895000045"

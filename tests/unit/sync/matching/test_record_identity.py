@@ -32,6 +32,8 @@ from support.memory.patients import (
 )
 from support.memory.systems import both_systems
 
+pytestmark = pytest.mark.slow
+
 NEW_NUMBER = "7756410834100004"
 
 

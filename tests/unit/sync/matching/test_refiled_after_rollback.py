@@ -17,6 +17,8 @@ from support.memory.app import memory_env
 from support.memory.patients import ANNA, BORIS, document, records, register_patients, release_stops
 from support.memory.systems import both_systems
 
+pytestmark = pytest.mark.slow
+
 CORRECTED_FIELDS = {"result": "conclusion", "vaccination": "series"}
 
 

@@ -39,6 +39,8 @@ from support.stepped.systems import Behavior
 from support.stepped.users import UNLINKED_PATIENT
 from support.stepped.world import CIPHER
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture
 def bench(tmp_path: Path) -> Iterator[Bench]:

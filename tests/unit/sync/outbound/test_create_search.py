@@ -18,6 +18,8 @@ from medmost.sync.outbound.create_search import SEARCH_AFTER_RESTORE_SECONDS
 from support.memory.app import ManualClock, MemoryEnv, memory_env
 from support.memory.samples import POLICY_NUMBER, document, iso_time
 
+pytestmark = pytest.mark.slow
+
 
 async def deliver(env: MemoryEnv) -> None:
     await env.engine.deliverers[Side.GOSUSLUGI].run_until_idle(0.0)

@@ -17,6 +17,8 @@ from medmost.systems.error_mapping import lost_response_error
 from support.memory.app import ManualClock, MemoryEnv, memory_env
 from support.memory.visits import ANNA, pass_minutes, register_anna, visit
 
+pytestmark = pytest.mark.slow
+
 STATUS = {Side.GOSUSLUGI: "Статус записи", Side.EMIAS: "status"}
 CANCELLED = {Side.GOSUSLUGI: "Отменена", Side.EMIAS: "CANCELLED"}
 BOOKED = {Side.GOSUSLUGI: "Записан", Side.EMIAS: "BOOKED"}

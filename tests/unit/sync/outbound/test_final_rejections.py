@@ -14,6 +14,8 @@ from medmost.sync.engine.waiting_bookings import check_waiting_bookings
 from support.memory.app import ManualClock, MemoryEnv, memory_env
 from support.memory.visits import ANNA, pass_minutes, register_anna, visit
 
+pytestmark = pytest.mark.slow
+
 TEN = "23.11.2026 10:00"
 ELEVEN = "23.11.2026 11:00"
 PORTAL_MOVE = {"Начало приёма": ELEVEN, "Окончание приёма": "23.11.2026 11:12", "Кабинет": "1"}

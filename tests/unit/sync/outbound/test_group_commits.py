@@ -15,6 +15,8 @@ from simulation.loop import SimLoop
 from support.memory.app import ManualClock, memory_env
 from support.memory.patients import document
 
+pytestmark = pytest.mark.slow
+
 RECORDS = 600
 LATENCY = 0.2
 

@@ -5,8 +5,12 @@ from __future__ import annotations
 from pathlib import Path
 from typing import Any
 
+import pytest
+
 from support.memory.app import memory_env
 from support.memory.records import TickingClock
+
+pytestmark = pytest.mark.slow
 
 NUMBER = "7756410834123459"
 POLICY: dict[str, Any] = {

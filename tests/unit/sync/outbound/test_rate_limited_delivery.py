@@ -25,6 +25,8 @@ from support.memory.backlog import add_organizations, days_ago
 from support.memory.patients import ANNA, document, result, results
 from support.memory.rate_limited import EngineClock, LimitedApi, LoopClock, limited_env, loop_time, simulated
 
+pytestmark = pytest.mark.slow
+
 
 async def add_old_organizations(env: MemoryEnv, count: int) -> float:
     """Add history that belongs to no patient, and return the time at which its delivery starts."""

@@ -28,6 +28,8 @@ from support.memory.backlog import add_history, add_organizations, days_ago
 from support.memory.patients import ANNA, BORIS, VERA, records, release_stops, result, results
 from support.memory.rate_limited import RESPONSE_SECONDS, LimitedApi, limited_env, simulated
 
+pytestmark = pytest.mark.slow
+
 Change = Callable[[Transaction, Context], object]
 Checks = list[tuple[int, int]]
 ANNAS_LINK = 1

@@ -17,6 +17,8 @@ from medmost.sync.outbound.send_slots import SendSlots
 from support.engine.requests import put_request
 from support.memory.app import ManualClock, memory_env
 
+pytestmark = pytest.mark.slow
+
 POLICY = {rule.name: rule.example for rule in load_mappings()["policy"].rule.fields}
 
 

@@ -16,6 +16,8 @@ from medmost.sync.pairs.unit_of_work import UnitOfWork
 from support.memory.clinic import ANNA, FIRST, SECOND, VERA, ZOYA
 from support.memory.patients import document, result, visit, visits
 
+pytestmark = pytest.mark.slow
+
 NAMES = {"last_name": ZOYA["last_name"], "first_name": ZOYA["first_name"]}
 
 

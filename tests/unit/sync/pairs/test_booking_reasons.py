@@ -19,6 +19,8 @@ from support.memory.clinic import ANNA, FIRST, SECOND, ZOYA
 from support.memory.conflicts import open_fields
 from support.memory.patients import VISIT_YEAR, document, records, visit, visits
 
+pytestmark = pytest.mark.slow
+
 BLOCKS = {
     "suspended": lambda tx, context: report_death(tx, context, 1),
     "revoked": lambda tx, context: close_link(tx, context, 1, "citizen"),

@@ -15,6 +15,8 @@ from medmost.sync.rereads.patient_links import close_link
 from support.memory.clinic import FIRST
 from support.memory.patients import records, visit
 
+pytestmark = pytest.mark.slow
+
 LINKS = {
     "active": lambda tx, context: None,
     "suspended": lambda tx, context: report_death(tx, context, 1),

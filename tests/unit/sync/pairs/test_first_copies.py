@@ -28,6 +28,8 @@ from support.memory.clinic import FIRST, SECOND, ZOYA
 from support.memory.connections import LATER, PILOT, City, open_city
 from support.memory.patients import document, records, stops, visit, visits
 
+pytestmark = pytest.mark.slow
+
 DAY = 86_400
 
 

@@ -23,6 +23,8 @@ from medmost.sync.matching.link_checks import report_death
 from support.memory.clinic import ANNA, FIRST, SECOND, ZOYA, Clinic
 from support.memory.patients import document, result
 
+pytestmark = pytest.mark.slow
+
 CHILD = ANNA | {"birth_date": "2009-06-01"}
 EIGHTEENTH_BIRTHDAY = datetime(2027, 6, 1, tzinfo=MOSCOW).timestamp()
 

@@ -13,6 +13,8 @@ from medmost.sync.inbound.ingest import ingest_mapped
 from support.memory.clinic import ANNA, FIRST, SECOND, THIRD, VERA, ZOYA, Clinic
 from support.memory.patients import document, result, visit, visits
 
+pytestmark = pytest.mark.slow
+
 
 def overwrite_at_gosuslugi(clinic: Clinic, person: dict[str, object], number: str = FIRST) -> str:
     ref = min(clinic.env.gosuslugi.refs("policy"))

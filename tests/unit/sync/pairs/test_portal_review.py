@@ -17,6 +17,8 @@ from support.memory.app import ManualClock, mappings, memory_env
 from support.memory.conflicts import open_fields, resolve_conflicts
 from support.memory.visits import ANNA, register_anna, visit
 
+pytestmark = pytest.mark.slow
+
 NEW_NUMBER = "7752410895000045"
 WEEK_SECONDS = 7 * 86400
 

@@ -17,6 +17,8 @@ from support.memory.clinic import ANNA, FIRST, SECOND, THIRD, ZOYA
 from support.memory.faults import rejection
 from support.memory.patients import document, records, result, visit, visits
 
+pytestmark = pytest.mark.slow
+
 
 async def change_result(clinic, **members):
     clinic.env.emias.edit("result", *clinic.env.emias.refs("result"), **members)

@@ -14,6 +14,8 @@ from support.memory.conflicts import open_fields
 from support.memory.patients import records, result
 from support.memory.visits import ANNA, register_anna, visit
 
+pytestmark = pytest.mark.slow
+
 BORIS = "7756410834100002"
 
 

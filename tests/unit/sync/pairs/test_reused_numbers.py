@@ -18,6 +18,8 @@ from support.memory.clinic import ANNA, FIRST, SECOND, THIRD, VERA, ZOYA, Clinic
 from support.memory.conflicts import resolve_conflicts
 from support.memory.patients import document, result, results, visit, visits
 
+pytestmark = pytest.mark.slow
+
 
 # ---------------------------------------------------------------- corrected and reused numbers
 @pytest.mark.parametrize("corrected_first", [True, False])

@@ -25,6 +25,8 @@ from support.engine.bench import NUMBER, Bench
 from support.stepped.systems import Behavior
 from support.stepped.users import UNLINKED_PATIENT
 
+pytestmark = pytest.mark.slow
+
 OTHER = "7756410834100001"
 TAKEN = Refused("MM-SYS-REFUSED", "нет", "no", said="TAKEN", reason="", means="slot_taken")
 

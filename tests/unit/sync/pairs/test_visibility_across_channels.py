@@ -30,6 +30,8 @@ from support.memory.citizen import citizen_pages, operator_app, session_of
 from support.memory.patients import records, release_stops
 from support.memory.visits import register_anna
 
+pytestmark = pytest.mark.slow
+
 SHOWN = "shown"
 CANCELLED = "cancelled"
 NOTHING = "nothing"

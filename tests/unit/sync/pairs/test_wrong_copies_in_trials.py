@@ -22,6 +22,8 @@ from support.memory.clinic import ANNA, FIRST, SECOND, ZOYA
 from support.memory.double_entry import DEMO, Clerks
 from support.memory.patients import records, result, visit, visits
 
+pytestmark = pytest.mark.slow
+
 LIMITED = ["shadow", "roll-out:1"]
 
 

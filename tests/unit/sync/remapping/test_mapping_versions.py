@@ -18,6 +18,8 @@ from medmost.store.controls import safety_stops, stages
 from medmost.sync.remapping.mapping_versions import CODE, approve, check_mapping_versions
 from support.memory.app import MemoryEnv, memory_env
 
+pytestmark = pytest.mark.slow
+
 POLICY = {rule.name: rule.example for rule in load_mappings()["policy"].rule.fields}
 EXTENDED_OVERLAY = """\
 extends: policy

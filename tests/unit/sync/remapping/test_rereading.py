@@ -21,6 +21,8 @@ from medmost.sync.remapping import remap
 from medmost.sync.remapping.mapping_versions import approve, check_mapping_versions
 from support.memory.app import MemoryEnv, memory_env
 
+pytestmark = pytest.mark.slow
+
 POLICY = {rule.name: rule.example for rule in load_mappings()["policy"].rule.fields} | {"snils": None}
 SWAPPED = """\
 extends: policy

@@ -15,6 +15,8 @@ from support.memory import fhir_clinic as fhir
 from support.memory.drift import held_fields
 from support.memory.unannounced_clinic import synchronized
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.mark.parametrize("others", [3, 7])
 async def test_a_deleted_row_disappears_although_the_first_sample_decides_nothing(tmp_path, others):

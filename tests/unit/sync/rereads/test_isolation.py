@@ -32,6 +32,8 @@ from support.memory import unannounced_clinic as rest
 from support.memory.fhir import BASE
 from support.memory.unannounced_clinic import DAY
 
+pytestmark = pytest.mark.slow
+
 INVALID = 200
 FAULTS = [403, 404, 500, INVALID]
 NUMBERS = (fhir.OTHER_POLICY, fhir.POLICY)

@@ -23,6 +23,8 @@ from support.memory.clinic import Clinic
 from support.memory.patients import document, result, results, visit, visits
 from support.memory.rate_limited import EngineClock, LimitedApi, LoopClock, loop_time, simulated
 
+pytestmark = pytest.mark.slow
+
 PATIENTS = 5
 RESULTS_EACH = 20
 

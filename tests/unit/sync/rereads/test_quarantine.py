@@ -24,6 +24,8 @@ from support.memory.app import MemoryEnv, memory_env
 from support.memory.visits import visit
 from support.stored_links import all_links
 
+pytestmark = pytest.mark.slow
+
 MAPPINGS = load_mappings()
 ANNA = "7756410834123459"
 BORIS = "7752410895000045"

@@ -48,6 +48,8 @@ from support.memory.unannounced_clinic import (
     synchronized,
 )
 
+pytestmark = pytest.mark.slow
+
 OTHER = "7799000000000011"
 
 

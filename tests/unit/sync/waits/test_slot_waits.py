@@ -16,6 +16,8 @@ from medmost.systems.error_mapping import lost_response_error
 from support.memory.app import ManualClock, MemoryEnv, mappings, memory_env
 from support.memory.visits import ANNA, pass_minutes, register_anna, visit
 
+pytestmark = pytest.mark.slow
+
 BORIS = "7756410834100002"
 
 

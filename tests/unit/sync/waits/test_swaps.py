@@ -32,6 +32,8 @@ from support.memory.patients import (
 )
 from support.memory.systems import both_systems
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture
 async def env(tmp_path: Path) -> AsyncIterator[MemoryEnv]:

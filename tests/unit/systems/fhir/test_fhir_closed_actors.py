@@ -20,6 +20,8 @@ from support.memory.fhir_offices import (
 )
 from support.memory.fhir_upgrade import AUDIT, verify
 
+pytestmark = pytest.mark.slow
+
 TIMES = stated_times(FILE.collections, FILE, AUDIT)
 POST = {"resourceType": "PractitionerRole", "id": "post", "practitioner": ref("Practitioner/d1")}
 SERVICE = {"resourceType": "HealthcareService", "id": "x"}

@@ -16,6 +16,8 @@ from medmost.systems.fhir.terminology import SERVICES
 from support.memory.fhir import BASE, Resource
 from support.memory.fhir_clinic import FILE, MAPPINGS, Clinic, coded, observation, patient, ref, report
 
+pytestmark = pytest.mark.slow
+
 HIV = "A26.06.049"
 NOPAT = {"meta": {"security": [{"code": "NOPAT"}]}}
 LISTED = {"code": coded(HIV, f"urn:oid:{SERVICES}")}

@@ -29,6 +29,8 @@ from support.memory.fhir_clinic import (
     slot,
 )
 
+pytestmark = pytest.mark.slow
+
 FIVE = {"valueQuantity": {"value": 5, "unit": "г/л"}}
 NOTICE = "Часть сведений здесь не показана: полный результат можно получить в медицинской организации"
 MODIFIER = {"modifierExtension": [{"url": "urn:example:negated", "valueBoolean": True}]}

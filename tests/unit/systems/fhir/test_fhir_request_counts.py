@@ -25,6 +25,8 @@ from support.memory.fhir_clinic import (
 )
 from support.memory.fhir_offices import offices, place, schedule, slot_of
 
+pytestmark = pytest.mark.slow
+
 
 async def poll(clinic: Clinic, cursor: Cursor | None) -> tuple[Cursor | None, list[str], int]:
     """Run a cycle, and return its cursor, the IDs of its records and the number of requests."""

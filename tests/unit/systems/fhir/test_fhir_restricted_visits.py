@@ -26,6 +26,8 @@ from support.memory.fhir_offices import participant
 from support.memory.fhir_upgrade import verify
 from support.memory.samples import document
 
+pytestmark = pytest.mark.slow
+
 AT_PORTAL = MAPPINGS["visit"].write(Side.GOSUSLUGI, BOOKING, None)
 MEETING = appointment(participant=[participant("Patient/p", required="information-only")])
 

@@ -9,6 +9,8 @@ import pytest
 from support.memory.fhir import Resource
 from support.memory.fhir_clinic import Clinic, immunization, observation, patient, ref, report
 
+pytestmark = pytest.mark.slow
+
 
 def labeled(code: str, system: str = "") -> Resource:
     return {"security": [{"code": "HTEST"}, {"code": code, "system": system}]}

@@ -39,6 +39,8 @@ from support.memory.fhir_clinic import FILE, MAPPINGS, Clinic, coded, observatio
 from support.memory.fhir_upgrade import AUDIT, read_with_shared_notes, verify
 from support.memory.results import differences, withdraw_consent
 
+pytestmark = pytest.mark.slow
+
 SECRET = "ИФА положительный, отправлен на иммуноблот"
 NOTE = {"note": [{"text": SECRET}]}
 LISTED = with_in_person_services(MAPPINGS, ["A26.06.049"])

@@ -32,6 +32,8 @@ from support.memory.fhir_offices import (
 )
 from support.memory.fhir_upgrade import verify
 
+pytestmark = pytest.mark.slow
+
 DOCTOR = participant("Practitioner/d1")
 COLLEAGUE = participant("Practitioner/d2")
 NEW_SCHEDULE = schedule(1) | {"id": "new", "identifier": [{"system": "urn:medmost:schedule", "value": "s1"}]}

@@ -28,6 +28,8 @@ from support.memory.fhir_clinic import (
     slot,
 )
 
+pytestmark = pytest.mark.slow
+
 OTHER_PATIENT = {"participant": [{"actor": ref("Patient/other"), "status": "accepted"}]}
 
 

@@ -16,6 +16,8 @@ from support.memory.fhir_offices import at, offices, place, shown_visits, slot_o
 from support.memory.fhir_upgrade import AUDIT, verify
 from support.memory.results import withdraw_consent
 
+pytestmark = pytest.mark.slow
+
 START = int(datetime.fromisoformat(at("09:00")).timestamp())
 END = START + 15 * 60
 DAY = 86_400

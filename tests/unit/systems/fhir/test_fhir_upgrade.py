@@ -24,6 +24,8 @@ from support.memory.fhir_offices import (
 from support.memory.fhir_upgrade import AUDIT, read_as_released, read_without_notes, verify
 from support.memory.results import differences, repair, withdraw_consent
 
+pytestmark = pytest.mark.slow
+
 REFERRER = participant("Practitioner/d3", "REF")
 ROOM = participant("Location/r1")
 SERUM = {"resourceType": "Specimen", "id": "u", "type": {"text": "Сыворотка"}}

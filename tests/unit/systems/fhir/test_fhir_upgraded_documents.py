@@ -26,6 +26,8 @@ from support.memory.fhir_clinic import (
 from support.memory.fhir_upgrade import AUDIT, read_as_released, verify
 from support.memory.results import repair
 
+pytestmark = pytest.mark.slow
+
 UNFIT = BLOOD | {"status": "unsatisfactory", "condition": [{"text": "Гемолиз"}]}
 
 

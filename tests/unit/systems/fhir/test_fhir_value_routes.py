@@ -27,6 +27,8 @@ from support.memory.fhir import BASE, FhirServer, Resource
 from support.memory.fhir_clinic import POLICY, Clinic, coded, observation, patient, ref, report
 from support.memory.samples import document
 
+pytestmark = pytest.mark.slow
+
 HIV = "A26.06.049"
 SCREENING = "1047125"
 SCREENING_LOINC = "56888-1"

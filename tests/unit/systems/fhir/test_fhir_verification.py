@@ -34,6 +34,8 @@ from support.memory.fhir_clinic import (
 )
 from support.memory.results import withdraw_consent
 
+pytestmark = pytest.mark.slow
+
 AUDIT = AuditSettings()
 
 

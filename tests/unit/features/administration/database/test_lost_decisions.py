@@ -13,6 +13,8 @@ from simulation.lasting_installation import PATIENTS, Installation, virtual_time
 from support.documented_output import stale_examples
 from support.e2e.guides import read_guide
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture
 def site(tmp_path):

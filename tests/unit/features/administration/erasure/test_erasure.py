@@ -32,6 +32,8 @@ from support.memory.app import MASTER_KEY, MemoryEnv, mappings, memory_env
 from support.memory.erasure import ANNA, BORIS, NAMES, RENUMBERED, SNILS, policy, populate_patients, result
 from support.stored_links import all_links
 
+pytestmark = pytest.mark.slow
+
 OPERATOR = "ГБУЗ «Поликлиника 1», Москва, Лесная 5"
 
 

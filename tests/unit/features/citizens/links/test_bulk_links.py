@@ -16,6 +16,8 @@ from support.memory.clinic import FIRST, SECOND, THIRD, ZOYA, Clinic
 from support.memory.patients import result, results
 from support.stored_links import all_links
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.mark.parametrize("count", [20, 200])
 async def test_queries_per_link_and_per_result(tmp_path: Path, count: int) -> None:

@@ -22,6 +22,8 @@ from medmost.sync.engine.recovery import withdraw_durably
 from support.memory.app import ManualClock, memory_env
 from support.memory.clinic import ANNA, ZOYA, Clinic
 
+pytestmark = pytest.mark.slow
+
 MOTHER, CHILD, GROWN, OLD = (f"77990000000000{n}" for n in ("17", "25", "33", "41"))
 RELATIVE = ANNA | {"snils": None}
 PEOPLE = {

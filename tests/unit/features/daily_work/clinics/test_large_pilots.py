@@ -24,6 +24,8 @@ from medmost.store.records import estimates
 from medmost.sync.rereads import connections
 from support.memory.connections import LATER, PILOT, City, open_city
 
+pytestmark = pytest.mark.slow
+
 both_databases = pytest.mark.parametrize("url", ["sqlite", "postgresql"], indirect=True)
 on_postgresql = pytest.mark.parametrize("url", ["postgresql"], indirect=True)
 CLINICS = {"department": f"{PILOT}.0.5", "later": LATER, "nowhere": None, "pilot": PILOT}

@@ -30,6 +30,8 @@ from medmost.systems.contract import Page
 from support.memory.app import MemoryEnv, memory_env
 from support.memory.stopped_policies import POLICY, active_stops, synced_policies
 
+pytestmark = pytest.mark.slow
+
 
 async def events(env: MemoryEnv) -> list[tuple[str, str, str, str]]:
     return [row[2:] for row in await env.database.read(lambda tx: event_log.events_after(tx, 0))]

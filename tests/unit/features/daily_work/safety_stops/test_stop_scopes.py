@@ -36,6 +36,8 @@ from support.memory.patients import (
     visit,
 )
 
+pytestmark = pytest.mark.slow
+
 ALLOWED = 6
 
 

@@ -29,6 +29,8 @@ from support.memory.tasks import (
     letter,
 )
 
+pytestmark = pytest.mark.slow
+
 __all__ = ["clinic"]
 DAY = 86_400
 

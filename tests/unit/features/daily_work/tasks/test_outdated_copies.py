@@ -33,6 +33,8 @@ from support.memory.tasks import (
     hold,
 )
 
+pytestmark = pytest.mark.slow
+
 __all__ = ["clinic"]
 
 

@@ -24,6 +24,8 @@ from support.memory.clinic import FIRST, SECOND, Clinic
 from support.memory.patients import result
 from support.memory.tasks import NEXT_WEEK, clinic, confirm_report, edit_result
 
+pytestmark = pytest.mark.slow
+
 __all__ = ["clinic"]  # fixtures
 
 LAST_HELD_PAIR = "SELECT MAX(pair) FROM pair_cause"

@@ -35,6 +35,8 @@ from support.fakes.fer_schema import slot_start
 from support.memory.app import ManualClock, MemoryEnv
 from support.memory.visits import pass_minutes
 
+pytestmark = pytest.mark.slow
+
 
 async def statuses(env: MemoryEnv) -> list[str]:
     return sorted(str(visit["status"]) for visit in visits(env))

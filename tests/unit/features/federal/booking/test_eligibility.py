@@ -11,6 +11,8 @@ from medmost.store.channels import bookings
 from medmost.systems.settings import FerSettings
 from support.fakes.fer_hub import ANNA, CLINIC, V1, FakeHubClient, booking_env, connect_hub, record, visits
 
+pytestmark = pytest.mark.slow
+
 NUMBER = "7756410834200001"
 SNILS = "112-233-445 95"
 HEAD = "1.2.643.5.1.13.13.12.2.77.1"

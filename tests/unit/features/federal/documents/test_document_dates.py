@@ -36,6 +36,8 @@ from support.fakes.remd import Register
 from support.memory.app import ManualClock, MemoryEnv
 from support.signing_keys import ecdsa_files
 
+pytestmark = pytest.mark.slow
+
 DAY = 86_400
 
 

@@ -12,6 +12,8 @@ import pytest
 from support.documents.scenarios import run_scenario
 from support.seeds import seeds
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.mark.parametrize("seed", seeds([4, 5], quick=1))
 async def test_latest_version_is_eventually_registered(tmp_path: Path, seed: int) -> None:

@@ -39,6 +39,8 @@ from support.memory.visits import ANNA
 from support.signing_keys import ecdsa_files
 from support.stored_links import all_links
 
+pytestmark = pytest.mark.slow
+
 RESULT_TIMEOUT_SECONDS = 21_600.0
 
 

@@ -16,7 +16,7 @@ from medmost_stand.world.build import build_world
 from support.documents.samples import EDITIONS, MAPPINGS, example, make, samples
 from support.documents.schematron import FOLDER, MISSING, official_dictionaries, validation_errors
 
-pytestmark = pytest.mark.skipif(not FOLDER.is_dir(), reason=MISSING)
+pytestmark = [pytest.mark.slow, pytest.mark.skipif(not FOLDER.is_dir(), reason=MISSING)]
 MIN_FIRED_RULES = {"186": 290, "170": 185, "174": 255, "110": 155}
 """The minimum number of rules that must fire per edition, so that no document passes trivially."""
 PEOPLE = int(os.environ.get("MEDMOST_PEOPLE", "20"))

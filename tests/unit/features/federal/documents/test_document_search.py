@@ -4,11 +4,15 @@ from __future__ import annotations
 
 from pathlib import Path
 
+import pytest
+
 from medmost.domain.states import DocumentState
 from medmost.store.channels import documents
 from support.documents.clinic import clinic, deliver, record, sign_all
 from support.fakes.remd import Register
 from support.memory.app import ManualClock, MemoryEnv
+
+pytestmark = pytest.mark.slow
 
 
 async def registry_ids(env: MemoryEnv) -> list[str]:

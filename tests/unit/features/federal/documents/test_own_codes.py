@@ -46,6 +46,8 @@ from support.fakes.remd import Register
 from support.memory.app import mappings
 from support.memory.fhir_clinic import CLINIC, MAPPINGS, coded, observation, ref
 
+pytestmark = pytest.mark.slow
+
 BRANCH = f"{CLINIC}.0.77"
 OTHER = f"{CLINIC}1"
 TESTS, UNITS, STUDIES, SPECIMENS = (NSI + oid for oid in ("11.1080", "11.1358", "11.1471", "99.2.1019"))

@@ -27,6 +27,8 @@ from support.memory.patients import (
 )
 from support.memory.systems import both_systems
 
+pytestmark = pytest.mark.slow
+
 EMIAS = Side.EMIAS
 PORTAL = Side.GOSUSLUGI
 

@@ -20,6 +20,8 @@ from support.console.server import app_of
 from support.memory.app import ManualClock, MemoryEnv
 from support.memory.horizon import dated, started
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture(autouse=True)
 def english_without_pauses(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -14,6 +14,8 @@ from support.memory.app import ManualClock, memory_env
 from support.memory.clinic import ANNA, FIRST, SECOND, Clinic
 from support.memory.patients import result
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.mark.parametrize("count", [10, 100])
 async def test_previous_numbers_cost_no_requests(

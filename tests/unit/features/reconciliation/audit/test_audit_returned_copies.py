@@ -39,6 +39,8 @@ from support.memory.patients import (
 )
 from support.memory.systems import both_systems
 
+pytestmark = pytest.mark.slow
+
 PAST = {"starts_at": "2020-03-15T09:00:00+03:00", "ends_at": "2020-03-15T09:15:00+03:00"}
 SOURCES = {
     "result": lambda: result(ANNA, "one"),

@@ -10,6 +10,8 @@ from medmost.features.reconciliation.audit import coverage
 from medmost.features.reconciliation.audit.rotation import Rotation
 from medmost.store.records.pair_counts import count_between
 
+pytestmark = pytest.mark.slow
+
 DAY = 86400
 DAY_MS = DAY * 1000
 LIST = ("result", Side.EMIAS)

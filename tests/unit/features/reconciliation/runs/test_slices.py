@@ -56,6 +56,8 @@ from support.console.server import app_of, console_env, policy
 from support.databases import FreshDatabase
 from support.memory.app import memory_env
 
+pytestmark = pytest.mark.slow
+
 PATIENTS = 60
 SLOTS = 120
 NIGHTS = 6

@@ -22,6 +22,8 @@ from medmost.translation import verbatim
 from support.memory.clinic import FIRST
 from support.memory.connections import PILOT, City, open_city
 
+pytestmark = pytest.mark.slow
+
 TEXT = "quoted"
 
 

@@ -18,6 +18,8 @@ from medmost.store.records import pairs
 from support.console.front_desk import CLINIC, front_desk, slot
 from support.memory.visits import ANNA
 
+pytestmark = pytest.mark.slow
+
 PORTAL = Side.GOSUSLUGI
 EMIAS = Side.EMIAS
 DAY = 86400

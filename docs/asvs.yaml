@@ -12,30 +12,30 @@ V1.1.1:
   ru: URL декодируется один раз, до проверки.
   en: URLs are decoded once, before validation.
   tests:
-    - e2e/console/test_console.py::test_static_files_prevent_path_traversal
-    - unit/web/test_console_parts.py::test_invalid_return_url_falls_back_to_the_home_page
+    - unit/console/test_pages_and_endpoints.py::test_static_files_prevent_path_traversal
+    - unit/web/test_page_helpers.py::test_invalid_return_url_falls_back_to_the_home_page
 V1.1.2 V1.2.1 V3.2.2:
   ru: Значения экранируются только при выводе на страницу или в таблицу.
   en: Values are escaped only on output to a page or spreadsheet.
   tests:
-    - e2e/console/test_console.py::test_service_warnings_are_grouped_and_escaped
-    - unit/web/test_console_parts.py::test_no_exported_cell_is_a_formula
+    - unit/console/test_pages_and_endpoints.py::test_service_warnings_are_grouped_and_escaped
+    - unit/web/test_page_helpers.py::test_no_exported_cell_is_a_formula
 V1.2.2 V3.7.2:
   ru: Перенаправление возможно только на страницы medmost и на адрес Госуслуг из настроек.
   en: Redirects lead only to medmost's pages or the configured Gosuslugi URL.
   tests:
-    - e2e/links/test_citizen.py::test_return_url_is_restricted_to_gosuslugi
-    - e2e/security/test_console_sign_in.py::test_sign_in_redirects_only_to_local_paths
+    - e2e/features/citizens/citizen/test_citizen.py::test_return_url_is_restricted_to_gosuslugi
+    - unit/features/administration/users/test_console_sign_in.py::test_sign_in_redirects_only_to_local_paths
 V1.2.3:
   ru: Скрипты хранятся в статических файлах, встроенных скриптов нет. JSON формирует библиотека.
   en: Scripts are static files, and pages contain no inline scripts. A library serializes JSON.
   tests:
-    - e2e/console/test_console.py::test_every_response_has_security_headers
+    - unit/console/test_pages_and_endpoints.py::test_every_response_has_security_headers
 V1.2.4:
   ru: Все запросы к базе данных параметризованы.
   en: All database queries are parameterized.
   tests:
-    - e2e/security/test_web_safety.py::test_filter_value_is_not_interpreted_as_sql
+    - unit/console/test_web_safety.py::test_filter_value_is_not_interpreted_as_sql
     - unit/project/test_safe_code.py::test_every_dynamic_query_has_a_justification
 V1.2.5:
   ru: Внешние программы запускаются со списком аргументов, без командной оболочки.
@@ -63,8 +63,8 @@ V1.3.3 V2.2.1 V2.2.2 V15.3.5:
   ru: Сервер проверяет тип и допустимые значения каждого поля запроса.
   en: The server validates the type and limits of every request field.
   tests:
-    - e2e/security/test_console_sign_in.py::test_invalid_api_requests_return_problem_details
-    - e2e/security/test_api_fuzzed.py::test_api_conforms_to_openapi_schema
+    - unit/features/administration/users/test_console_sign_in.py::test_invalid_api_requests_return_problem_details
+    - unit/console/test_api_fuzzed.py::test_api_conforms_to_openapi_schema
     - e2e/cli/test_bad_input.py::test_invalid_records_do_not_block_page
 V1.3.6 V13.2.4 V13.2.5:
   ru: >-
@@ -75,7 +75,7 @@ V1.3.6 V13.2.4 V13.2.5:
     restricted to `notices.hosts`, and every connection is checked.
   tests:
     - unit/features/daily_work/notifications/test_destinations.py::test_host_allowlist_rejects_all_other_hosts
-    - e2e/console/test_notices.py::test_production_warns_about_missing_host_allowlist
+    - unit/features/daily_work/notifications/test_notifier.py::test_production_warns_about_missing_host_allowlist
     - unit/features/daily_work/notifications/test_destinations.py::test_private_address_from_the_console_is_rejected
     - unit/features/daily_work/notifications/test_destinations.py::test_dns_rebinding_to_a_private_address_is_blocked
     - unit/features/daily_work/notifications/test_destinations.py::test_redirect_to_another_host_is_blocked
@@ -94,7 +94,7 @@ V1.3.11:
   ru: Письма содержат только готовые тексты, коды и числа.
   en: Emails contain only predefined texts, codes and numbers.
   tests:
-    - e2e/console/test_notices.py::test_personal_data_in_a_code_is_masked
+    - unit/features/daily_work/notifications/test_notifier.py::test_personal_data_in_a_code_is_masked
 V1.4.1 V1.4.3:
   ru: Памятью управляет Python.
   en: Python manages memory.
@@ -103,7 +103,7 @@ V1.4.2:
   ru: Запрос с числом вне допустимого диапазона отклоняется.
   en: A request with an out-of-range number is rejected.
   tests:
-    - e2e/security/test_console_sign_in.py::test_invalid_api_requests_return_problem_details
+    - unit/features/administration/users/test_console_sign_in.py::test_invalid_api_requests_return_problem_details
 V1.5.1:
   ru: При разборе XML отключены внешние сущности и доступ к сети.
   en: XML parsers do not resolve external entities or access the network.
@@ -114,7 +114,7 @@ V1.5.2:
   en: Input is deserialized only to known data types, never to arbitrary objects.
   lint: [S301, S302, S314, S317, S318, S506, TID251]
   tests:
-    - e2e/security/test_deep_nesting.py::test_deeply_nested_json_is_rejected
+    - unit/console/test_deep_nesting.py::test_deeply_nested_json_is_rejected
 
 # ---------------------------------------------------------------- V2 validation and business logic
 V2.1.1:
@@ -128,7 +128,7 @@ V2.1.2:
   ru: Требования к согласованности полей и записей описаны в разделе [«Правила»](rules.md).
   en: "[Rules](rules.md) documents the consistency rules for fields and records."
   tests:
-    - unit/sync/test_rules.py::test_cited_rules_match_documented_rules
+    - unit/project/test_rule_citations.py::test_cited_rules_match_documented_rules
 V2.1.3 V13.1.1:
   ru: Все лимиты и внешние адреса описаны в разделе [«Настройки»](configuration.md).
   en: "[Configuration](configuration.md) documents every limit and external address."
@@ -138,21 +138,21 @@ V2.2.3:
   ru: Полис подключается, только если личность подтверждают обе системы.
   en: A policy is linked only if both systems confirm the citizen's identity.
   tests:
-    - e2e/links/test_citizen.py::test_policy_of_another_person_is_rejected_without_details
-    - e2e/links/test_citizen.py::test_paper_consent_with_wrong_birth_date_is_rejected
+    - e2e/features/citizens/citizen/test_citizen.py::test_policy_of_another_person_is_rejected_without_details
+    - e2e/features/citizens/citizen/test_citizen.py::test_paper_consent_with_wrong_birth_date_is_rejected
 V2.3.1:
   ru: Нельзя пропустить шаг или утвердить собственное предложение.
   en: Steps cannot be skipped, and users cannot approve their own proposals.
   tests:
-    - e2e/links/test_citizen.py::test_forged_forms_and_anonymous_requests_are_rejected
-    - e2e/security/test_route_authorization.py::test_user_cannot_approve_own_proposal
-    - e2e/rollout/test_gate.py::test_stages_progress_from_double_entry_to_full
+    - e2e/features/citizens/citizen/test_citizen.py::test_forged_forms_and_anonymous_requests_are_rejected
+    - unit/console/test_route_authorization.py::test_user_cannot_approve_own_proposal
+    - unit/features/rollout/stages/test_gates.py::test_stages_progress_from_double_entry_to_full
 V2.3.2:
   ru: Лимиты действуют во всех процессах. Недопустимые значения лимитов отклоняются.
   en: Every process enforces the limits, and out-of-range limits are rejected.
   tests:
-    - e2e/sync/test_limits.py::test_out_of_range_limit_is_rejected
-    - e2e/sync/test_limits.py::test_every_worker_applies_changed_limit
+    - unit/features/daily_work/schedule/test_runtime_limits.py::test_out_of_range_limit_is_rejected
+    - unit/features/daily_work/schedule/test_runtime_limits.py::test_every_worker_applies_changed_limit
 V2.3.3:
   ru: Каждая операция выполняется в одной транзакции.
   en: Each unit of work runs in one transaction.
@@ -172,42 +172,42 @@ V2.4.1:
     Sign-in and linking attempts are rate limited. A user who opens an unusual number of records must give a
     reason.
   tests:
-    - e2e/security/test_console_sign_in.py::test_repeated_failures_lock_sign_in_temporarily
-    - e2e/links/test_citizen.py::test_policy_of_another_person_is_rejected_without_details
-    - e2e/security/test_view_limits.py::test_exceeding_view_limit_requires_reason
+    - unit/features/administration/users/test_console_sign_in.py::test_repeated_failures_lock_sign_in_temporarily
+    - e2e/features/citizens/citizen/test_citizen.py::test_policy_of_another_person_is_rejected_without_details
+    - unit/auth/test_view_limits.py::test_exceeding_view_limit_requires_reason
 
 # ---------------------------------------------------------------- V3 web frontend
 V3.2.1 V3.4.3 V3.4.4 V3.4.5 V3.4.6:
   ru: Заголовки каждого ответа запрещают стороннее содержимое, встраивание во фреймы и угадывание типа MIME.
   en: Every response has headers that block third-party content, framing and MIME sniffing.
   tests:
-    - e2e/console/test_console.py::test_every_response_has_security_headers
+    - unit/console/test_pages_and_endpoints.py::test_every_response_has_security_headers
 V3.3.1 V3.3.2 V3.3.3 V3.3.4:
   ru: Все cookie имеют префикс `__Host-` и атрибуты Secure, HttpOnly и SameSite.
   en: Every cookie has the `__Host-` prefix and the Secure, HttpOnly and SameSite attributes.
   tests:
-    - e2e/security/test_web_safety.py::test_every_cookie_is_host_only
+    - unit/console/test_web_safety.py::test_every_cookie_is_host_only
 V3.4.1:
   ru: Каждый ответ по HTTPS содержит заголовок HSTS со сроком один год.
   en: Every HTTPS response has an HSTS header that is valid for one year.
   tests:
-    - e2e/security/test_web_safety.py::test_every_response_has_hsts_header
+    - unit/console/test_web_safety.py::test_every_response_has_hsts_header
 V3.4.2:
   ru: CORS отключён.
   en: CORS is disabled.
   tests:
-    - e2e/security/test_web_safety.py::test_cors_is_not_enabled
+    - unit/console/test_web_safety.py::test_cors_is_not_enabled
 V3.5.1 V3.5.2:
   ru: Для каждого действия нужен CSRF-токен или токен API в заголовке.
   en: Every action requires a CSRF token or an API token in a header.
   tests:
-    - e2e/security/test_console_sign_in.py::test_cross_site_request_is_rejected
-    - e2e/security/test_route_authorization.py::test_role_access_matches_matrix
+    - unit/features/administration/users/test_console_sign_in.py::test_cross_site_request_is_rejected
+    - unit/console/test_route_authorization.py::test_role_access_matches_matrix
 V3.5.3:
   ru: Запросы GET не изменяют данные.
   en: GET requests do not change data.
   tests:
-    - e2e/security/test_web_safety.py::test_get_requests_do_not_change_state
+    - unit/console/test_web_safety.py::test_get_requests_do_not_change_state
 V3.5.4:
   ru: >-
     Страницу для граждан и веб-консоль обслуживает один процесс. Публикуйте только `/link`, `/static` и
@@ -226,7 +226,7 @@ V4.1.1:
   ru: В каждом ответе указан тип содержимого, а для текста — кодировка.
   en: Every response declares its content type, and text responses declare their charset.
   tests:
-    - e2e/security/test_web_safety.py::test_every_response_declares_content_type
+    - unit/console/test_web_safety.py::test_every_response_declares_content_type
 V4.1.2:
   ru: >-
     medmost не перенаправляет с HTTP на HTTPS. Настройте это на прокси для страниц, но не для `/api` и
@@ -239,12 +239,12 @@ V4.1.3 V15.3.4:
   ru: Из `X-Forwarded-For` учитывается только последний адрес, добавленный прокси.
   en: Only the last address in `X-Forwarded-For`, which the proxy adds, is trusted.
   tests:
-    - e2e/security/test_console_sign_in.py::test_lockout_does_not_affect_other_addresses
+    - unit/features/administration/users/test_console_sign_in.py::test_lockout_does_not_affect_other_addresses
 V4.2.1:
   ru: Запрос с несогласованными заголовками длины отклоняется, соединение закрывается.
   en: A request with conflicting length headers is rejected, and the connection is closed.
   tests:
-    - e2e/security/test_web_safety.py::test_request_smuggling_is_rejected
+    - unit/console/test_web_safety.py::test_request_smuggling_is_rejected
 
 # ---------------------------------------------------------------- V5 files
 V5.1.1:
@@ -256,7 +256,7 @@ V5.2.1 V5.2.2:
   ru: Размер подписи ограничен 1 МБ. Подпись проверяется на соответствие документу.
   en: A signature is limited to 1 MB and is verified against the document.
   tests:
-    - e2e/documents/test_document_pages.py::test_signature_is_uploaded_through_page
+    - unit/features/federal/documents/test_document_pages.py::test_signature_is_uploaded_through_page
 V5.2.3 V5.3.1 V5.4.3:
   ru: Веб-консоль не принимает архивы и не раздаёт загруженные файлы.
   en: The console does not accept archives or serve uploaded files.
@@ -265,13 +265,13 @@ V5.3.2:
   ru: Файлы выбираются из известного набора. Пути не строятся из данных запроса.
   en: Files are selected from a known set. Paths are never built from request data.
   tests:
-    - e2e/console/test_console.py::test_static_files_prevent_path_traversal
-    - unit/web/test_manual.py::test_unknown_file_is_not_served
+    - unit/console/test_pages_and_endpoints.py::test_static_files_prevent_path_traversal
+    - unit/console/test_manual.py::test_unknown_file_is_not_served
 V5.4.1 V5.4.2:
   ru: Имена скачиваемых файлов формирует medmost.
   en: medmost generates the names of downloaded files.
   tests:
-    - e2e/console/test_export_limit.py::test_truncated_export_is_marked
+    - unit/features/administration/exports/test_export_limit.py::test_truncated_export_is_marked
 
 # ---------------------------------------------------------------- V6 authentication
 V6.1.1:
@@ -307,8 +307,8 @@ V6.2.2 V6.2.3 V7.5.2:
     On the *My sign-in* page, users can change their password after entering the current one, and end their
     other sessions.
   tests:
-    - e2e/security/test_second_factor.py::test_user_can_change_own_password
-    - e2e/security/test_second_factor.py::test_user_can_end_other_sessions
+    - unit/features/administration/users/test_second_factor_pages.py::test_user_can_change_own_password
+    - unit/features/administration/users/test_second_factor_pages.py::test_user_can_end_other_sessions
 V6.2.5 V6.2.9:
   ru: Пароль может содержать до 200 любых символов.
   en: A password can contain up to 200 characters of any kind.
@@ -318,7 +318,7 @@ V6.2.6 V6.2.7:
   ru: Поле пароля скрывает ввод и не мешает вставке и менеджерам паролей.
   en: The password field is masked and allows pasting and password managers.
   tests:
-    - e2e/security/test_web_safety.py::test_password_field_is_masked_and_allows_pasting
+    - unit/console/test_web_safety.py::test_password_field_is_masked_and_allows_pasting
 V6.2.8:
   ru: Пароль проверяется в точности так, как введён.
   en: Passwords are verified exactly as entered.
@@ -328,32 +328,32 @@ V6.2.10:
   ru: Срок действия пароля не ограничен.
   en: Passwords do not expire.
   tests:
-    - e2e/security/test_web_safety.py::test_passwords_do_not_expire
+    - unit/console/test_web_safety.py::test_passwords_do_not_expire
 V6.3.1:
   ru: Попытки входа ограничены по имени пользователя и IP-адресу.
   en: Sign-in attempts are limited by user name and IP address.
   tests:
-    - e2e/security/test_console_sign_in.py::test_repeated_failures_lock_sign_in_temporarily
+    - unit/features/administration/users/test_console_sign_in.py::test_repeated_failures_lock_sign_in_temporarily
     - unit/auth/test_password_guessing.py::test_unknown_addresses_are_throttled_during_distributed_guessing
 V6.3.2:
   ru: В новой базе данных нет учётных записей.
   en: A new database has no accounts.
   tests:
-    - e2e/security/test_web_safety.py::test_new_database_has_no_accounts
+    - unit/console/test_web_safety.py::test_new_database_has_no_accounts
 V6.3.3:
   ru: Для ролей из `console.second_factor` дополнительно требуется код из приложения или ключ доступа.
   en: The roles in `console.second_factor` also require a code from an authenticator app or a passkey.
   tests:
     - browser/test_passkeys.py::test_passkey_signs_in_and_recovery_code_replaces_a_lost_one
-    - e2e/security/test_second_factor.py::test_role_requiring_second_factor_is_blocked_until_enrollment
-    - e2e/security/test_second_factor.py::test_code_is_required_after_enrollment
+    - unit/features/administration/users/test_second_factor_pages.py::test_role_requiring_second_factor_is_blocked_until_enrollment
+    - unit/features/administration/users/test_second_factor_pages.py::test_code_is_required_after_enrollment
 V6.3.4:
   ru: >-
     Пользователь OpenID не может войти по паролю в обход провайдера. Матрица доступа охватывает все маршруты.
   en: OpenID users cannot bypass the provider with a password. The access matrix covers every route.
   tests:
     - e2e/security/test_openid.py::test_openid_user_password_and_role_cannot_be_set_locally
-    - e2e/security/test_route_authorization.py::test_access_matrix_covers_every_route_and_role
+    - unit/console/test_route_authorization.py::test_access_matrix_covers_every_route_and_role
 V6.4.1 V6.4.2:
   ru: medmost не выдаёт пароли. Подсказок и секретных вопросов нет.
   en: medmost does not generate passwords and has no password hints or security questions.
@@ -362,7 +362,7 @@ V6.4.3:
   ru: Смена пароля администратором не сбрасывает второй фактор.
   en: A password reset by an administrator does not remove the second factor.
   tests:
-    - e2e/security/test_second_factor.py::test_password_reset_preserves_second_factor
+    - unit/features/administration/users/test_second_factor_pages.py::test_password_reset_preserves_second_factor
 V6.4.4:
   ru: Перед сбросом утерянного второго фактора администратор должен удостоверить личность пользователя.
   en: An administrator must verify the user's identity before resetting a lost second factor.
@@ -398,7 +398,7 @@ V6.8.2 V9.1.1 V9.1.2 V9.1.3 V9.2.1 V9.2.2 V9.2.3 V10.5.4:
     A token is accepted only if the provider's signature, the audience, the validity period and the nonce are
     valid.
   tests:
-    - e2e/security/test_openid_tokens.py::test_invalid_token_is_rejected
+    - unit/auth/test_openid_tokens.py::test_invalid_token_is_rejected
 V6.8.4:
   ru: >-
     Второй фактор и время аутентификации берутся из токена провайдера. Если сведений нет, проверка считается
@@ -407,8 +407,8 @@ V6.8.4:
     The second factor and authentication time are read from the provider's token. A missing claim counts as
     unconfirmed.
   tests:
-    - e2e/security/test_openid_tokens.py::test_second_factor_is_read_from_claims
-    - e2e/security/test_openid_tokens.py::test_authentication_time_is_read_from_claims
+    - unit/auth/test_openid_tokens.py::test_second_factor_is_read_from_claims
+    - unit/auth/test_openid_tokens.py::test_authentication_time_is_read_from_claims
     - e2e/security/test_openid.py::test_reauthentication_requires_same_user
 # ---------------------------------------------------------------- V7 sessions
 V7.1.1:
@@ -425,29 +425,29 @@ V7.2.1 V8.2.1 V8.3.1:
   ru: При каждом запросе сервер проверяет право, заданное для маршрута.
   en: The server checks the route's required permission on every request.
   tests:
-    - e2e/security/test_route_authorization.py::test_role_access_matches_matrix
-    - e2e/security/test_route_authorization.py::test_access_matrix_covers_every_route_and_role
+    - unit/console/test_route_authorization.py::test_role_access_matches_matrix
+    - unit/console/test_route_authorization.py::test_access_matrix_covers_every_route_and_role
 V7.2.2 V7.2.3 V11.5.1:
   ru: Токены сеансов содержат не менее 128 бит от системного генератора случайных чисел.
   en: Session tokens have at least 128 bits from the operating system's random generator.
   tests:
     - unit/project/test_safe_code.py::test_secrets_do_not_use_predictable_generators
-    - e2e/security/test_web_safety.py::test_sign_in_replaces_session_token
+    - unit/console/test_web_safety.py::test_sign_in_replaces_session_token
 V7.2.4:
   ru: При входе создаётся новый сеанс, а прежний сеанс этого браузера завершается.
   en: Signing in creates a new session and ends the browser's previous one.
   tests:
-    - e2e/security/test_web_safety.py::test_sign_in_replaces_session_token
+    - unit/console/test_web_safety.py::test_sign_in_replaces_session_token
 V7.3.1 V7.3.2:
   ru: Ограничены время бездействия и общая длительность сеанса.
   en: Sessions have idle and absolute timeouts.
   tests:
-    - e2e/security/test_console_sign_in.py::test_session_has_idle_and_absolute_timeouts
+    - unit/features/administration/users/test_console_sign_in.py::test_session_has_idle_and_absolute_timeouts
 V7.4.1:
   ru: После выхода токен сеанса недействителен.
   en: Signing out invalidates the session token.
   tests:
-    - e2e/security/test_web_safety.py::test_ended_session_is_rejected
+    - unit/console/test_web_safety.py::test_ended_session_is_rejected
 V7.4.2 V7.4.3 V7.4.5:
   ru: >-
     Администратор может в любой момент завершить все сеансы пользователя, отключив учётную запись или сменив
@@ -456,17 +456,17 @@ V7.4.2 V7.4.3 V7.4.5:
     An administrator can end all of a user's sessions at any time by disabling the account or changing the
     password.
   tests:
-    - e2e/security/test_web_safety.py::test_ended_session_is_rejected
+    - unit/console/test_web_safety.py::test_ended_session_is_rejected
 V7.4.4:
   ru: Кнопка выхода есть на каждой странице.
   en: Every page has a sign-out button.
   tests:
-    - e2e/security/test_web_safety.py::test_every_page_has_sign_out_form
+    - unit/console/test_web_safety.py::test_every_page_has_sign_out_form
 V7.5.1:
   ru: Перед изменением пользователей пароль запрашивается повторно.
   en: Changes to users require reauthentication.
   tests:
-    - e2e/security/test_console_sign_in.py::test_sensitive_action_requires_reauthentication
+    - unit/features/administration/users/test_console_sign_in.py::test_sensitive_action_requires_reauthentication
 V7.6.2:
   ru: Запрос со стороннего сайта не может начать вход через провайдера.
   en: A cross-site request cannot start a sign-in through the provider.
@@ -492,15 +492,15 @@ V8.2.2:
     Clerks can access only their organization's records, citizens only their policies, and a session only
     itself.
   tests:
-    - e2e/security/test_route_authorization.py::test_clerk_accesses_only_own_organization
-    - e2e/links/test_citizen.py::test_citizen_cannot_access_another_citizens_policy
-    - e2e/security/test_route_authorization.py::test_session_routes_affect_only_own_session
+    - unit/console/test_route_authorization.py::test_clerk_accesses_only_own_organization
+    - e2e/features/citizens/citizen/test_citizen.py::test_citizen_cannot_access_another_citizens_policy
+    - unit/console/test_route_authorization.py::test_session_routes_affect_only_own_session
 V8.2.3 V15.3.1:
   ru: Значения полей получают только роли, которым они нужны.
   en: Field values are returned only to roles that need them.
   tests:
-    - e2e/security/test_api_fuzzed.py::test_api_conforms_to_openapi_schema
-    - unit/web/test_console_parts.py::test_admin_cannot_view_patient_records
+    - unit/console/test_api_fuzzed.py::test_api_conforms_to_openapi_schema
+    - unit/web/test_page_helpers.py::test_admin_cannot_view_patient_records
 V8.4.1:
   ru: Одна установка обслуживает одну организацию.
   en: Each installation serves one organization.
@@ -525,12 +525,12 @@ V10.1.2 V10.2.1 V10.5.1:
     request.
   tests:
     - e2e/security/test_openid.py::test_callback_with_wrong_state_is_rejected
-    - e2e/security/test_openid_tokens.py::test_invalid_token_is_rejected
+    - unit/auth/test_openid_tokens.py::test_invalid_token_is_rejected
 V10.5.3:
   ru: Провайдер, в метаданных которого указан другой издатель, отклоняется.
   en: A provider whose metadata has a different issuer is rejected.
   tests:
-    - e2e/security/test_openid_tokens.py::test_discovery_issuer_mismatch_is_rejected
+    - unit/auth/test_openid_tokens.py::test_discovery_issuer_mismatch_is_rejected
 
 # ---------------------------------------------------------------- V11 cryptography
 V11.1.1:
@@ -578,7 +578,7 @@ V11.4.3:
   ru: Записи журнала аудита связаны цепочкой хешей SHA-256.
   en: Journal entries form a SHA-256 hash chain.
   tests:
-    - unit/store/test_journal.py::test_changed_entry_is_detected
+    - unit/store/history/test_journal.py::test_changed_entry_is_detected
 V11.4.4:
   ru: Ключи не формируются из паролей.
   en: No key is derived from a password.
@@ -591,8 +591,8 @@ V11.6.1:
     OpenSSL or your certified program creates signatures. Libgcrypt verifies GOST signatures, with
     `gostcrypto` as a fallback.
   tests:
-    - unit/systems/test_signing.py::test_gost_cms_verifies_over_the_same_bytes
-    - unit/systems/test_signing.py::test_external_command_gets_data_on_stdin
+    - unit/systems/signing/test_signing.py::test_gost_cms_verifies_over_the_same_bytes
+    - unit/systems/signing/test_signing.py::test_external_command_gets_data_on_stdin
 
 # ---------------------------------------------------------------- V12 secure communication
 V12.1.1 V12.1.2 V12.2.1 V12.2.2:
@@ -638,10 +638,10 @@ V13.2.1:
     restart](keys.md#changing-other-secrets), and medmost warns about old ones. The database connection
     supports client certificates.
   tests:
-    - e2e/security/test_secret_renewal.py::test_new_secrets_are_used_without_a_restart
-    - e2e/security/test_secret_renewal.py::test_old_webhook_secret_is_valid_during_grace_period
-    - e2e/security/test_secret_renewal.py::test_new_database_password_is_used_for_next_connection
-    - e2e/security/test_secret_renewal.py::test_old_secret_is_reported_until_rotated
+    - e2e/features/administration/keys/test_secret_renewal.py::test_new_secrets_are_used_without_a_restart
+    - e2e/features/administration/keys/test_secret_renewal.py::test_old_webhook_secret_is_valid_during_grace_period
+    - e2e/features/administration/keys/test_secret_renewal.py::test_new_database_password_is_used_for_next_connection
+    - e2e/features/administration/keys/test_secret_renewal.py::test_old_secret_is_reported_until_rotated
 V13.2.2:
   ru: Службы systemd работают от отдельного пользователя. Права в базе данных и брокере назначаете вы.
   en: The systemd units run as a dedicated user. You grant the database and broker permissions.
@@ -650,7 +650,7 @@ V13.2.3:
   ru: Паролей по умолчанию нет. Пока вы не зададите свои, установка не запустится.
   en: There are no default passwords. An installation does not start until you set your own.
   tests:
-    - e2e/security/test_web_safety.py::test_no_default_password_is_shipped
+    - unit/console/test_web_safety.py::test_no_default_password_is_shipped
 V13.3.1 V13.3.2:
   ru: >-
     Секреты хранятся вне настроек, ключ шифрования можно хранить в Vault или на аппаратном токене.
@@ -660,27 +660,27 @@ V13.3.1 V13.3.2:
     World-readable files are rejected. `make check` scans the code for secrets.
   tests:
     - unit/config/test_config.py::test_world_readable_secret_is_rejected
-    - e2e/security/test_key_services.py::test_key_is_rotated_to_vault_and_then_to_token
+    - e2e/features/administration/keys/test_key_services.py::test_key_is_rotated_to_vault_and_then_to_token
 V13.4.1 V13.4.3:
   ru: Отдаются только статические файлы веб-консоли, без списков каталогов.
   en: Only the console's static files are served, without directory listings.
   tests:
-    - e2e/console/test_console.py::test_static_files_prevent_path_traversal
+    - unit/console/test_pages_and_endpoints.py::test_static_files_prevent_path_traversal
 V13.4.2 V16.5.1:
   ru: Ответ при внутренней ошибке не содержит подробностей, кроме кода.
   en: The response to an internal error contains no details beyond the error code.
   tests:
-    - e2e/console/test_console.py::test_unexpected_error_does_not_leak_data
+    - unit/console/test_pages_and_endpoints.py::test_unexpected_error_does_not_leak_data
 V13.4.4:
   ru: Запросы TRACE отклоняются.
   en: TRACE requests are rejected.
   tests:
-    - e2e/security/test_web_safety.py::test_trace_method_is_rejected
+    - unit/console/test_web_safety.py::test_trace_method_is_rejected
 V13.4.5:
   ru: Без входа доступны только маршруты, отмеченные в матрице доступа как открытые.
   en: Only routes that the access matrix defines as public are available without signing in.
   tests:
-    - e2e/security/test_route_authorization.py::test_role_access_matches_matrix
+    - unit/console/test_route_authorization.py::test_role_access_matches_matrix
 
 # ---------------------------------------------------------------- V14 data protection
 V14.1.1 V14.1.2:
@@ -697,7 +697,7 @@ V14.2.2 V14.3.2:
   ru: Кеширование страниц в браузере и на прокси запрещено.
   en: Browsers and proxies are not allowed to cache pages.
   tests:
-    - e2e/console/test_console.py::test_every_response_has_security_headers
+    - unit/console/test_pages_and_endpoints.py::test_every_response_has_security_headers
 V14.2.3 V14.2.4:
   ru: Персональные данные передаются только в составе синхронизируемых записей.
   en: Personal data leaves medmost only in the synchronized records.
@@ -707,7 +707,7 @@ V14.3.1:
   ru: При выходе данные сайта в браузере очищаются.
   en: Signing out clears the site's data in the browser.
   tests:
-    - e2e/security/test_web_safety.py::test_sign_out_clears_site_data
+    - unit/console/test_web_safety.py::test_sign_out_clears_site_data
 V14.3.3:
   ru: Хранилище браузера не используется.
   en: Nothing is saved in browser storage.
@@ -743,8 +743,8 @@ V15.2.2:
   ru: Размер выгрузок и списков ограничен. Страницы работают быстро и при большом числе записей.
   en: Exports and lists are limited in size, and pages remain fast with many records.
   tests:
-    - e2e/console/test_export_limit.py::test_truncated_export_is_marked
-    - e2e/console/test_console_speed.py::test_no_page_does_work_for_every_pair
+    - unit/features/administration/exports/test_export_limit.py::test_truncated_export_is_marked
+    - unit/console/test_console_speed.py::test_no_page_does_work_for_every_pair
 V15.2.3:
   ru: В [промышленную установку](installation.md) не входят стенд, демонстрация и их зависимости.
   en: A [production installation](installation.md) excludes the simulator, the demo and their dependencies.
@@ -760,8 +760,8 @@ V15.3.3:
   ru: Запрос с неизвестным полем отклоняется.
   en: A request with an unknown field is rejected.
   tests:
-    - e2e/security/test_web_safety.py::test_request_bodies_forbid_unknown_fields
-    - e2e/security/test_console_sign_in.py::test_invalid_api_requests_return_problem_details
+    - unit/console/test_web_safety.py::test_request_bodies_forbid_unknown_fields
+    - unit/features/administration/users/test_console_sign_in.py::test_invalid_api_requests_return_problem_details
 V15.3.6:
   ru: Скрипты веб-консоли не изменяют свойства объектов по именам из данных.
   en: The console's scripts never assign object properties by names taken from data.
@@ -771,7 +771,7 @@ V15.3.7:
   ru: Поля тела запроса не читаются из URL.
   en: Body fields are never read from the query string.
   tests:
-    - e2e/security/test_web_safety.py::test_body_field_is_not_read_from_query_string
+    - unit/console/test_web_safety.py::test_body_field_is_not_read_from_query_string
 
 # ---------------------------------------------------------------- V16 logging and errors
 V16.1.1 V16.2.3:
@@ -783,29 +783,29 @@ V16.2.1 V16.2.2 V16.2.4:
   ru: Запись журнала работы — строка JSON со временем UTC, событием и идентификатором трассировки.
   en: Each log entry is a JSON line with the UTC time, the event and a trace ID.
   tests:
-    - unit/server/test_logging.py::test_json_line_carries_correlation
+    - unit/test_logging.py::test_json_line_carries_correlation
 V16.2.5:
   ru: Персональные данные и секреты маскируются по формату и по имени поля.
   en: Personal data and secrets are masked by pattern and by field name.
   tests:
-    - unit/server/test_logging.py::test_personal_form_is_made_unreadable
-    - unit/server/test_logging.py::test_hidden_key_hides_any_value
+    - unit/test_logging.py::test_personal_form_is_made_unreadable
+    - unit/test_logging.py::test_hidden_key_hides_any_value
 V16.3.1 V16.3.2 V16.3.3:
   ru: Регистрируются все входы, неудачные попытки, отказы в доступе и запросы со сторонних сайтов.
   en: Every sign-in, failed sign-in, denied request and cross-site request is logged.
   tests:
-    - e2e/security/test_web_safety.py::test_rejected_requests_are_logged
-    - e2e/security/test_console_sign_in.py::test_wrong_password_and_unknown_user_get_same_response
+    - unit/console/test_web_safety.py::test_rejected_requests_are_logged
+    - unit/features/administration/users/test_console_sign_in.py::test_wrong_password_and_unknown_user_get_same_response
 V16.3.4:
   ru: Непредвиденные ошибки записываются в журнал работы.
   en: Unexpected errors are logged.
   tests:
-    - unit/server/test_logging.py::test_exception_comes_without_locals
+    - unit/test_logging.py::test_exception_comes_without_locals
 V16.4.1:
   ru: Перевод строки в значении не создаёт новой записи журнала.
   en: A line break in a value cannot create another log entry.
   tests:
-    - unit/server/test_logging.py::test_no_value_begins_a_line_of_its_own
+    - unit/test_logging.py::test_no_value_begins_a_line_of_its_own
 V16.4.2:
   ru: >-
     `medmost journal verify` обнаруживает изменение, удаление и вставку записей журнала. Проверку может
@@ -814,8 +814,8 @@ V16.4.2:
     `medmost journal verify` detects changed, deleted and inserted journal entries. Third parties can run it
     too.
   tests:
-    - unit/store/test_journal.py::test_deleted_entry_is_detected
-    - unit/store/test_journal.py::test_forged_checkpoint_is_detected
+    - unit/store/history/test_journal.py::test_deleted_entry_is_detected
+    - unit/store/history/test_journal.py::test_forged_checkpoint_is_detected
     - unit/features/administration/journal/test_journal_file.py::test_each_kind_of_tampering_is_reported
 V16.4.3:
   ru: >-

@@ -1,0 +1,812 @@
+"""Tests for notifications: deduplication, timing, routing, delivery and the masking of personal data."""
+
+from __future__ import annotations
+
+import asyncio
+import email
+import email.policy
+from datetime import UTC, datetime, timedelta
+from pathlib import Path
+from typing import Any
+
+import msgspec
+import pytest
+from structlog.testing import capture_logs
+from tools.ports import free_port
+
+from medmost.config import ContactSettings, Recipient
+from medmost.config.settings import EnvironmentSettings, NotificationSettings
+from medmost.domain.errors import Refused
+from medmost.features.daily_work.notifications import store as contacts
+from medmost.features.daily_work.notifications.notifier import Notifier
+from medmost.features.daily_work.notifications.self_checks import (
+    certificate_events,
+    disk_event,
+    send_heartbeat_request,
+)
+from medmost.features.daily_work.notifications.sender import apprise_send, is_valid_url, recipients
+from medmost.features.daily_work.notifications.service import check_hosts
+from medmost.features.daily_work.notifications.silences import ConsoleContact, NotifyPreferences, SilenceRule
+from medmost.features.daily_work.notifications.state import Event, NotifierState, decode, encode
+from support.console.server import console_env
+from support.e2e.smtp_server import MailHandler, mail_server, mailbox
+
+# Apprise imports the deprecated `imghdr` module.
+pytestmark = [
+    pytest.mark.slow,
+    pytest.mark.filterwarnings("ignore:'imghdr' is deprecated:DeprecationWarning"),
+]
+CALM_SECONDS = 300  # after which the end of an outage is announced
+START = datetime(2026, 11, 23, 7, 0, tzinfo=UTC)
+DUTY = ContactSettings(
+    support="Поддержка: 8-800-000-00-00", people=(Recipient(name="Дежурный", urls=("duty://one",)),)
+)
+
+
+class NotifierHarness:
+    """A notifier with a fake clock, in-memory storage and a record of the sent messages."""
+
+    def __init__(self, contacts: ContactSettings = DUTY, **settings: Any) -> None:
+        self.failed_attempts = 0
+        self.contacts = contacts
+        self.settings = settings
+        self.now = START
+        self.stored: bytes | None = None
+        self.saves = 0
+        self.sent: list[tuple[str, str, str]] = []
+        self.failing_urls: set[str] = set()
+        self.preferences = NotifyPreferences()
+        self.restart()
+
+    def restart(self) -> None:
+        self.notifier = Notifier(
+            self.contacts,
+            lambda: self.now,
+            self.load,
+            self.save,
+            self.send,
+            quiet=15,
+            load_preferences=self.load_preferences,
+            **self.settings,
+        )
+
+    async def load_preferences(self) -> NotifyPreferences:
+        return self.preferences
+
+    async def set_preferences(self, **changes: Any) -> None:
+        """Change the notification preferences, as a user would in the console."""
+        self.preferences = msgspec.structs.replace(self.preferences, **changes)
+        await self.notifier.refresh_preferences()
+
+    async def load(self) -> NotifierState | None:
+        return decode(self.stored) if self.stored else None
+
+    async def save(self, book: NotifierState) -> None:
+        self.stored = encode(book)
+        self.saves += 1
+
+    async def send(self, url: str, title: str, body: str) -> bool:
+        if url in self.failing_urls:
+            self.failed_attempts += 1
+            raise OSError(f"cannot reach {url}")
+        self.sent.append((url, title, body))
+        return True
+
+    async def advance(self, seconds: float, *, step: float = 1) -> None:
+        until = self.now + timedelta(seconds=seconds)
+        while self.now < until:
+            self.now = min(until, self.now + timedelta(seconds=step))
+            await self.notifier.tick()
+
+    async def emit(self, kind: Any, system: str = "emias", **fields: str) -> None:
+        await self.notifier.event(Event(kind=kind, at=self.now, system=system, **fields))
+
+    @property
+    def titles(self) -> list[str]:
+        return [title for _, title, _ in self.sent]
+
+
+async def test_outage_sends_one_alert_and_one_recovery() -> None:
+    harness = NotifierHarness()
+    for _ in range(60):  # two minutes of failing calls
+        await harness.emit("unreachable", code="MM-SYS-CONNECT")
+        await harness.advance(2)
+    await harness.emit("reachable")
+    await harness.advance(CALM_SECONDS + 60)
+    assert harness.titles == ["medmost: ЕМИАС: нет связи", "medmost: ЕМИАС: связь восстановлена"]
+    assert "не отвечает с 23.11.2026 10:00:00 МСК" in harness.sent[0][2]
+    assert "до 23.11.2026 10:02:00 МСК (2 мин)" in harness.sent[1][2]
+    assert "Поддержка: 8-800-000-00-00" in harness.sent[0][2]
+
+
+async def test_brief_outages_are_not_reported() -> None:
+    harness = NotifierHarness()
+    for _ in range(20):
+        await harness.emit("unreachable")
+        await harness.advance(10)
+        await harness.emit("reachable")
+        await harness.advance(2)
+    await harness.advance(60)
+    assert harness.sent == []
+
+
+async def test_flapping_during_outage_sends_no_extra_notifications() -> None:
+    harness = NotifierHarness()
+    await harness.emit("unreachable")
+    await harness.advance(20)
+    for _ in range(10):
+        await harness.emit("reachable")
+        await harness.advance(5)
+        await harness.emit("unreachable")
+        await harness.advance(5)
+    await harness.emit("reachable")
+    await harness.advance(CALM_SECONDS + 60)
+    assert len(harness.titles) == 2
+
+
+async def test_outage_is_reported_despite_late_tick() -> None:
+    harness = NotifierHarness()
+    await harness.emit("unreachable")
+    harness.now += timedelta(seconds=40)
+    await harness.emit("reachable")
+    harness.now += timedelta(seconds=CALM_SECONDS)
+    await harness.emit("unreachable")
+    await harness.advance(1)
+    assert harness.titles == ["medmost: ЕМИАС: нет связи", "medmost: ЕМИАС: связь восстановлена"]
+
+
+async def test_second_outage_is_reported_again() -> None:
+    harness = NotifierHarness()
+    for _ in range(2):
+        await harness.emit("unreachable")
+        await harness.advance(30)
+        await harness.emit("reachable")
+        await harness.advance(CALM_SECONDS + 30)
+    assert len(harness.titles) == 4
+
+
+async def test_outages_are_tracked_per_system() -> None:
+    harness = NotifierHarness(lang="en")
+    await harness.emit("unreachable")
+    await harness.emit("unreachable", "gosuslugi")
+    await harness.advance(20)
+    assert sorted(harness.titles) == ["medmost: EMIAS is unreachable", "medmost: Gosuslugi is unreachable"]
+
+
+async def test_open_outage_survives_a_restart() -> None:
+    harness = NotifierHarness()
+    await harness.emit("unreachable")
+    await harness.advance(20)
+    harness.restart()
+    await harness.emit("unreachable")
+    await harness.advance(20)
+    harness.restart()
+    await harness.emit("reachable")
+    await harness.advance(CALM_SECONDS + 20)
+    assert len(harness.titles) == 2
+
+
+async def test_unreported_outage_is_reset_by_restart() -> None:
+    harness = NotifierHarness()
+    await harness.emit("unreachable")
+    harness.restart()
+    await harness.advance(60)
+    assert harness.sent == []
+
+
+async def test_token_failure_sends_one_notification() -> None:
+    harness = NotifierHarness()
+    for _ in range(10):
+        await harness.emit("token", "gosuslugi", code="ESIA-008010")
+        await harness.advance(5)
+    await harness.emit("token-ok", "gosuslugi")
+    await harness.advance(60)
+    assert harness.titles == ["medmost: Госуслуги: отказ в доступе"]
+    assert "ESIA-008010" in harness.sent[0][2]
+    await harness.emit("token", "gosuslugi")
+    await harness.advance(1)
+    assert len(harness.titles) == 2
+
+
+async def test_rejections_are_reported_once_per_hour() -> None:
+    harness = NotifierHarness()
+    for _ in range(3):
+        await harness.emit("refused", object_kind="visit", code="SIM_SLOT_TAKEN")
+    await harness.emit("refused", object_kind="policy", code="SIM_DUPLICATE")
+    await harness.advance(20)
+    for _ in range(500):
+        await harness.emit("refused", object_kind="visit", code="SIM_SLOT_TAKEN")
+    await harness.advance(3500, step=50)
+    assert sorted(harness.titles) == [
+        "medmost: ЕМИАС: отказ SIM_DUPLICATE, Полисы (1)",
+        "medmost: ЕМИАС: отказ SIM_SLOT_TAKEN, Записи на приём (3)",
+    ]
+    await harness.advance(7200, step=50)
+    assert harness.titles[2:] == ["medmost: ЕМИАС: отказ SIM_SLOT_TAKEN, Записи на приём (500)"]
+
+
+@pytest.mark.parametrize(
+    ("event", "code", "notification"),
+    [
+        ("quarantined", "MM-OTHER-PERSON", "MM-NTF-STRANGER"),
+        ("reassigned", "MM-PATIENT-CORRECTED", "MM-NTF-CORRECTED"),
+    ],
+)
+async def test_patient_mismatch_notifies_security_officer(event: str, code: str, notification: str) -> None:
+    """The notification is sent even at night, but not to contacts who subscribe only to outages."""
+    recipients = (
+        Recipient(name="Безопасность", urls=("duty://security",), events=("patient",)),
+        Recipient(name="Связь", urls=("duty://network",), events=("outage",)),
+    )
+    harness = NotifierHarness(ContactSettings(people=recipients), night="daily 00:00-23:59")
+    with capture_logs() as lines:
+        for _ in range(3):
+            await harness.emit(event, system="emias", object_kind="result", code=code)
+        await harness.advance(seconds=20)
+    assert [line["code"] for line in lines if line["event"] == "notification created"] == [notification]
+    assert [url for url, _, _ in harness.sent] == ["duty://security"]
+    assert "(3)" in harness.sent[0][1]
+    await harness.advance(3 * 3600, step=60)
+    harness.restart()
+    (incident,) = await harness.notifier.open_incidents()
+    assert (incident["notice"], incident["code"], incident["acknowledged"]) == (notification, code, False)
+    assert await harness.notifier.unacknowledged() == [f"patient|emias|result|{code}"]
+    await harness.set_preferences(acknowledged=harness.now)
+    assert await harness.notifier.open_incidents() == []
+    await harness.emit(event, system="emias", object_kind="result", code=code)
+    await harness.advance(seconds=20)
+    assert [item["notice"] for item in await harness.notifier.open_incidents()] == [notification]
+
+
+async def test_many_rejections_are_saved_once() -> None:
+    harness = NotifierHarness()
+    for _ in range(1000):
+        await harness.emit("refused", object_kind="visit", code="SIM_SLOT_TAKEN")
+    await harness.advance(1)
+    assert harness.saves == 1
+
+
+async def test_safety_stop_and_page_error_send_one_notification_each() -> None:
+    harness = NotifierHarness()
+    for _ in range(5):
+        await harness.emit("brake", object_kind="policy", code="MM-BRK-DELETE")
+        await harness.emit("page", object_kind="slot", code="MM-SYS-PAGE")
+        await harness.advance(30)
+    assert sorted(harness.titles) == [
+        "medmost: ЕМИАС: некорректный ответ, Талоны",
+        "medmost: ЕМИАС: сработала защитная остановка, Полисы",
+    ]
+
+
+async def test_brief_page_error_is_not_reported() -> None:
+    harness = NotifierHarness()
+    await harness.emit("page", object_kind="slot", code="MM-SYS-PAGE")
+    await harness.advance(5)
+    await harness.emit("page-ok", object_kind="slot")
+    await harness.advance(60)
+    assert harness.sent == []
+
+
+@pytest.mark.parametrize("becomes_stale", [False, True])
+async def test_flapping_denial_of_a_list_has_one_recovery(becomes_stale: bool) -> None:
+    harness = NotifierHarness()
+    for event in ("page", "page-ok", "page", "page-ok", "page"):
+        await harness.emit(event, object_kind="slot", code="MM-SYS-DENIED")
+        await harness.advance(330)
+    assert len(harness.sent) == 1
+    for event in ("stale", "page-ok", "stale-ok") if becomes_stale else ("page-ok",):
+        await harness.emit(event, object_kind="slot")
+    await harness.advance(1000)
+    (recovery,) = harness.titles[1 + becomes_stale :]
+    assert "снова" in recovery
+    assert await harness.notifier.open_incidents() == []
+
+
+async def test_unchanged_state_is_not_saved() -> None:
+    harness = NotifierHarness()
+    for _ in range(100):
+        await harness.emit("reachable")
+        await harness.advance(1)
+    assert harness.saves == 0
+
+
+async def test_failed_notification_is_retried_until_delivered() -> None:
+    harness = NotifierHarness()
+    harness.failing_urls = {"duty://one"}
+    await harness.emit("brake", object_kind="policy", code="MM-BRK-DELETE")
+    with capture_logs() as logs:
+        await harness.advance(120)
+    assert harness.sent == []
+    failures = [line for line in logs if line["event"] == "notification not delivered"]
+    assert (harness.failed_attempts, len(failures)) == (3, 1)
+    assert "duty://one" not in str(logs)
+    harness.restart()
+    harness.failing_urls = set()
+    await harness.advance(240)
+    assert len(harness.sent) == 1
+
+
+async def test_recovery_is_never_sent_before_its_alert() -> None:
+    harness = NotifierHarness()
+    harness.failing_urls = {"duty://one"}
+    await harness.emit("unreachable")
+    await harness.advance(20)
+    await harness.emit("reachable")
+    await harness.advance(CALM_SECONDS + 16)
+    harness.failing_urls = set()
+    await harness.advance(240)
+    assert harness.titles == ["medmost: ЕМИАС: нет связи", "medmost: ЕМИАС: связь восстановлена"]
+
+
+async def test_failing_channel_does_not_block_others() -> None:
+    recipients = (
+        Recipient(name="А", urls=("duty://one", "duty://two")),
+        Recipient(name="Б", urls=("duty://three",)),
+    )
+    harness = NotifierHarness(ContactSettings(people=recipients))
+    harness.failing_urls = {"duty://one"}
+    await harness.emit("brake", object_kind="policy")
+    await harness.advance(2)
+    assert sorted(url for url, _, _ in harness.sent) == ["duty://three", "duty://two"]
+
+
+async def test_abandoned_notification_is_logged_as_error() -> None:
+    harness = NotifierHarness()
+    harness.failing_urls = {"duty://one"}
+    await harness.emit("brake", object_kind="policy")
+    with capture_logs() as logs:
+        await harness.advance(73 * 3600, step=600)
+    assert [line["log_level"] for line in logs if line["event"] == "notification abandoned"] == ["error"]
+
+
+async def test_contact_receives_only_subscribed_events() -> None:
+    recipients = (
+        Recipient(name="Сеть", urls=("duty://net",), events=("outage",)),
+        Recipient(name="Данные", urls=("duty://data",), events=("refused", "brake")),
+    )
+    harness = NotifierHarness(ContactSettings(people=recipients))
+    await harness.emit("unreachable")
+    await harness.emit("brake", object_kind="policy")
+    await harness.advance(20)
+    assert {(url, title.split(": ")[2].split(",")[0]) for url, title, _ in harness.sent} == {
+        ("duty://net", "нет связи"),
+        ("duty://data", "сработала защитная остановка"),
+    }
+
+
+TWO_CONTACTS = ContactSettings(
+    people=(
+        Recipient(name="Первый", urls=("duty://one",)),
+        Recipient(name="Второй", urls=("duty://two",), after=15),
+    )
+)
+
+
+async def test_unacknowledged_incident_is_escalated() -> None:
+    harness = NotifierHarness(TWO_CONTACTS)
+    await harness.emit("unreachable")
+    await harness.advance(14 * 60)
+    assert {url for url, _, _ in harness.sent} == {"duty://one"}
+    harness.restart()
+    await harness.advance(2 * 60)
+    assert [url for url, _, _ in harness.sent] == ["duty://one", "duty://two"]
+    await harness.emit("reachable")
+    await harness.advance(CALM_SECONDS + 60)
+    assert sorted(url for url, _, _ in harness.sent[2:]) == ["duty://one", "duty://two"]
+
+
+@pytest.mark.parametrize("returns", [True, False])
+async def test_escalation_waits_while_an_outage_seems_to_be_over(returns: bool) -> None:
+    harness = NotifierHarness(TWO_CONTACTS)
+    await harness.emit("unreachable")
+    await harness.advance(13 * 60, step=10)
+    await harness.emit("reachable")
+    await harness.advance(CALM_SECONDS - 10, step=10)
+    assert len(harness.sent) == 1
+    if returns:
+        await harness.emit("unreachable")
+    await harness.advance(60)
+    assert [url for url, _, _ in harness.sent[1:]] == ["duty://two" if returns else "duty://one"]
+
+
+async def test_acknowledged_incident_is_not_escalated() -> None:
+    harness = NotifierHarness(TWO_CONTACTS)
+    await harness.emit("unreachable")
+    await harness.advance(60)
+    assert await harness.notifier.unacknowledged() == ["outage|emias"]
+    await harness.set_preferences(acknowledged=harness.now)
+    assert await harness.notifier.unacknowledged() == []
+    assert [incident["acknowledged"] for incident in await harness.notifier.open_incidents()] == [True]
+    await harness.advance(20 * 60, step=10)
+    await harness.emit("reachable")
+    await harness.advance(CALM_SECONDS + 60)
+    assert {url for url, _, _ in harness.sent} == {"duty://one"}
+    assert len(harness.sent) == 2
+    assert await harness.notifier.open_incidents() == []
+
+
+async def test_acknowledgment_does_not_cover_later_incident() -> None:
+    harness = NotifierHarness(TWO_CONTACTS)
+    await harness.emit("unreachable")
+    await harness.advance(20)
+    await harness.set_preferences(acknowledged=harness.now)
+    await harness.emit("token", "gosuslugi")
+    await harness.advance(20)
+    assert await harness.notifier.unacknowledged() == ["token|gosuslugi"]
+
+
+async def test_silence_suppresses_incident_that_ends_in_time() -> None:
+    harness = NotifierHarness()
+    silence = SilenceRule(system="emias", until=harness.now + timedelta(minutes=10), by="senior")
+    await harness.set_preferences(silences=(silence,))
+    await harness.emit("unreachable")
+    await harness.emit("unreachable", "gosuslugi")
+    await harness.advance(60)
+    assert harness.titles == ["medmost: Госуслуги: нет связи"]
+    await harness.emit("reachable")
+    await harness.advance(900, step=10)
+    assert harness.titles == ["medmost: Госуслуги: нет связи"]
+
+
+async def test_incident_is_reported_when_silence_expires() -> None:
+    harness = NotifierHarness()
+    await harness.set_preferences(
+        silences=(SilenceRule(group="outage", until=harness.now + timedelta(minutes=10), by="senior"),)
+    )
+    await harness.emit("unreachable")
+    await harness.advance(590, step=10)
+    assert harness.titles == []
+    await harness.advance(20)
+    assert harness.titles == ["medmost: ЕМИАС: нет связи"]
+    await harness.emit("reachable")
+    await harness.advance(CALM_SECONDS + 20)
+    assert harness.titles[1:] == ["medmost: ЕМИАС: связь восстановлена"]
+
+
+async def test_contact_added_in_console_is_notified() -> None:
+    harness = NotifierHarness()
+    await harness.set_preferences(people={1000: Recipient(name="Новый", urls=("duty://new",))})
+    await harness.emit("unreachable")
+    await harness.advance(20)
+    assert sorted(url for url, _, _ in harness.sent) == ["duty://new", "duty://one"]
+
+
+async def test_console_rejects_private_network_address(tmp_path: Path) -> None:
+    private = {"name": "Дежурный", "urls": ["json://10.0.0.5/"], "actor": "anna"}
+    async with console_env(tmp_path, environment=EnvironmentSettings(name="test")) as env:
+        with pytest.raises(Refused, match=r"10\.0\.0\.5.*notices\.hosts"):
+            await env.operate("notices.contact", **private)
+        assert not env.app.notifier.recipients
+        legacy_contact = Recipient(name="Сменщик", urls=("json://10.0.0.5/",))  # as stored by 0.1.0
+        cipher = env.backend.context.cipher
+        await env.backend.database.write(
+            lambda tx: contacts.save(
+                tx, cipher, legacy_contact.name, payload=msgspec.json.encode(legacy_contact), by="anna", at=0
+            )
+        )
+    (other_dir := tmp_path / "named").mkdir()
+    async with console_env(other_dir, notices=NotificationSettings(hosts=("10.0.0.5",))) as env:
+        await env.operate("notices.contact", **private)
+        (person,) = env.app.notifier.recipients.values()
+        assert isinstance(person, ConsoleContact)
+        assert person.checked
+
+
+async def test_production_warns_about_missing_host_allowlist(tmp_path: Path) -> None:
+    async with console_env(tmp_path) as env:
+        for environment, hosts, warns in (
+            ("production", None, True),
+            ("production", (), False),
+            ("test", None, False),
+        ):
+            env.app.config = msgspec.structs.replace(
+                env.app.config,
+                environment=EnvironmentSettings(name=environment),
+                notices=NotificationSettings(hosts=hosts),
+            )
+            assert bool(check_hosts(env.app)) is warns
+
+
+async def test_incident_resolved_in_time_is_not_escalated() -> None:
+    harness = NotifierHarness(TWO_CONTACTS)
+    await harness.emit("unreachable")
+    await harness.advance(5 * 60, step=5)
+    await harness.emit("reachable")
+    await harness.advance(30 * 60, step=10)
+    assert [url for url, _, _ in harness.sent] == ["duty://one"] * 2
+
+
+async def test_only_on_call_contact_is_notified() -> None:
+    """`START` is 10:00 in Moscow."""
+    recipients = (
+        Recipient(name="День", urls=("duty://day",), duty=("daily 08:00-20:00",)),
+        Recipient(name="Ночь", urls=("duty://night",), duty=("daily 20:00-08:00",)),
+    )
+    harness = NotifierHarness(ContactSettings(people=recipients))
+    await harness.emit("token")
+    await harness.advance(10)
+    harness.now += timedelta(hours=12)
+    await harness.emit("token", "gosuslugi")
+    await harness.advance(10)
+    assert [url for url, _, _ in harness.sent] == ["duty://day", "duty://night"]
+
+
+async def test_only_critical_notifications_are_sent_at_night() -> None:
+    harness = NotifierHarness(night="daily 23:00-07:00")
+    harness.now += timedelta(hours=14)  # midnight
+    await harness.emit("drift", object_kind="visit", code="MM-DRIFT-LOST")
+    await harness.emit("token")
+    await harness.advance(3600, step=60)
+    assert harness.titles == ["medmost: ЕМИАС: отказ в доступе"]
+    await harness.advance(6.2 * 3600, step=60)
+    assert harness.titles[1:] == ["medmost: ЕМИАС: изменился формат записей, Записи на приём"]
+
+
+async def test_contact_filters_by_kind_system_and_severity() -> None:
+    recipients = (
+        Recipient(name="Визиты", urls=("duty://visits",), kinds=("visit",)),
+        Recipient(name="Тяжёлое", urls=("duty://grave",), least="critical", systems=("emias",)),
+    )
+    harness = NotifierHarness(ContactSettings(people=recipients))
+    await harness.emit("drift", object_kind="policy", code="MM-DRIFT-LOST")
+    await harness.emit("drift", object_kind="visit", code="MM-DRIFT-LOST")
+    await harness.emit("token", "gosuslugi")
+    await harness.emit("brake", object_kind="policy", code="MM-BRAKE-DELETES")
+    await harness.advance(10)
+    assert sorted((url, title.split(": ")[2]) for url, title, _ in harness.sent) == [
+        ("duty://grave", "сработала защитная остановка, Полисы"),
+        ("duty://visits", "изменился формат записей, Записи на приём"),
+        ("duty://visits", "отказ в доступе"),
+    ]
+
+
+async def test_ten_thousand_identical_failures_send_one_notification() -> None:
+    harness = NotifierHarness()
+    for _ in range(10_000):
+        await harness.emit("refused", object_kind="visit", code="SIM_SLOT_TAKEN")
+    await harness.advance(3000, step=10)
+    assert harness.titles == ["medmost: ЕМИАС: отказ SIM_SLOT_TAKEN, Записи на приём (10000)"]
+
+
+async def test_certificate_expiry_is_reported_at_each_threshold() -> None:
+    harness = NotifierHarness()
+    for days in (31, 30, 30, 8, 7, 6, 1, 0, 0):
+        for event in certificate_events(days, "gosuslugi", harness.now):
+            await harness.notifier.event(event)
+        await harness.advance(30)
+    codes = [
+        code
+        for _, _, body in harness.sent
+        for code in ("MONTH", "WEEK", "DAY")
+        if f"MM-CERTIFICATE-{code}" in body
+    ]
+    assert codes == ["MONTH", "WEEK", "DAY"]
+    for event in certificate_events(365, "gosuslugi", harness.now):
+        await harness.notifier.event(event)
+    await harness.advance(60)
+    assert await harness.notifier.open_incidents() == []
+    assert certificate_events(None, "gosuslugi", harness.now) == []
+
+
+async def test_low_disk_space_is_reported_once() -> None:
+    harness = NotifierHarness()
+    for free in (2e9, 0.5e9, 0.4e9):
+        await harness.notifier.event(disk_event(int(free), 1.0, harness.now))
+        await harness.advance(60)
+    assert harness.titles == ["medmost: мало места на диске"]
+
+
+async def test_trial_notification_reports_result_per_address() -> None:
+    recipients = (Recipient(name="Дежурный", urls=("duty://one", "duty://two")),)
+    harness = NotifierHarness(ContactSettings(people=recipients))
+    harness.failing_urls = {"duty://two"}
+    results = await harness.notifier.send_test()
+    assert [(result["channel"], result["taken"]) for result in results] == [("duty", True), ("duty", False)]
+    assert harness.titles == ["medmost: проверка уведомлений"]
+
+
+async def test_heartbeat_calls_external_monitor() -> None:
+    requests: list[bytes] = []
+
+    async def handle(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        requests.append(await reader.readline())
+        status = b"200 OK" if len(requests) == 1 else b"503 Unavailable"
+        writer.write(b"HTTP/1.1 " + status + b"\r\ncontent-length: 0\r\nconnection: close\r\n\r\n")
+        await writer.drain()
+        writer.close()
+
+    server = await asyncio.start_server(handle, "127.0.0.1", 0)
+    address = f"http://127.0.0.1:{server.sockets[0].getsockname()[1]}/ping/1"
+    async with server:
+        assert await send_heartbeat_request(address)
+        assert not await send_heartbeat_request(address)
+    assert not await send_heartbeat_request(address)
+    assert requests[0].startswith(b"GET /ping/1 ")
+
+
+async def test_personal_data_in_a_code_is_masked() -> None:
+    harness = NotifierHarness()
+    await harness.emit("refused", object_kind="policy", code="7700008123456789 +79102206415")
+    await harness.advance(20)
+    assert "7700008123456789" not in str(harness.sent)
+    assert "9102206415" not in str(harness.sent)
+
+
+async def test_outage_is_delivered_by_smtp() -> None:
+    inbox = MailHandler()
+    with mail_server(inbox) as port:
+        url = mailbox(port)
+        assert is_valid_url(url)
+        now = START
+
+        async def load() -> NotifierState | None:
+            return None
+
+        async def save(book: NotifierState) -> None:
+            return None
+
+        contacts = ContactSettings(
+            support="Поддержка: 8-800", people=(Recipient(name="Дежурный", urls=(url,)),)
+        )
+        notifier = Notifier(contacts, lambda: now, load, save)
+        await notifier.event(Event(kind="unreachable", at=now, system="gosuslugi", code="MM-SYS-CONNECT"))
+        now = START + timedelta(seconds=20)
+        await asyncio.wait_for(notifier.tick(), 20)
+    (message,) = inbox.messages
+    body = message.get_body(("plain",))
+    assert message["Subject"] == "medmost: Госуслуги: нет связи"
+    assert message["To"] == "duty@example.org"
+    assert body is not None
+    assert "Система не отвечает с 23.11.2026 10:00:00 МСК" in body.get_content()
+    assert "Поддержка: 8-800" in body.get_content()
+
+
+async def test_notification_is_retained_if_smtp_server_is_down() -> None:
+    port = free_port()
+    url = mailbox(port)
+    harness = NotifierHarness(ContactSettings(people=(Recipient(name="Дежурный", urls=(url,)),)))
+    notifier = Notifier(harness.contacts, lambda: harness.now, harness.load, harness.save)
+    await notifier.event(Event(kind="brake", at=harness.now, system="emias", object_kind="policy"))
+    await notifier.tick()
+    assert harness.stored is not None
+    (pending,) = decode(harness.stored).outbox
+    assert pending.attempts == 1
+
+
+class Mailboxes:
+    """An SMTP handler that rejects some addresses and records the recipient and subject of each message."""
+
+    def __init__(self, *rejected: str) -> None:
+        self.rejected = set(rejected)
+        self.messages: list[tuple[str, str]] = []
+
+    async def handle_RCPT(  # noqa: N802 (aiosmtpd's name)
+        self, server: Any, session: Any, envelope: Any, address: str, options: Any
+    ) -> str:
+        if address in self.rejected:
+            return "550 no such user"
+        envelope.rcpt_tos.append(address)
+        return "250 OK"
+
+    async def handle_DATA(self, server: Any, session: Any, envelope: Any) -> str:  # noqa: N802 (aiosmtpd's name)
+        message = email.message_from_bytes(envelope.content, policy=email.policy.default)
+        self.messages.extend((address.partition("@")[0], message["Subject"]) for address in envelope.rcpt_tos)
+        return "250 OK"
+
+
+def smtp_harness(url: str) -> NotifierHarness:
+    """Return a harness that sends its notifications over SMTP."""
+    harness = NotifierHarness(ContactSettings(people=(Recipient(name="Дежурный", urls=(url,)),)))
+    harness.send = apprise_send
+    harness.restart()
+    return harness
+
+
+async def test_invalid_mailbox_causes_no_delay_or_duplicates() -> None:
+    mailboxes = Mailboxes("gone@example.org", "left@example.org")
+    with mail_server(mailboxes) as port:
+        addressees = (
+            "to=gone@example.org,duty@example.org,chief@example.org&cc=left@example.org,copy@example.org"
+        )
+        harness = smtp_harness(
+            f"mailto://127.0.0.1:{port}?from=medmost@example.org&{addressees}&mode=insecure"
+        )
+        await harness.emit("brake", object_kind="policy")
+        await harness.advance(300, step=60)
+        await harness.emit("unreachable")
+        await harness.advance(120, step=60)
+        await harness.emit("reachable")
+        await harness.advance(CALM_SECONDS + 120, step=60)
+    safety_stop, outage, recovery = dict.fromkeys(title for _, title in mailboxes.messages)
+    valid = ("chief", "copy", "duty")
+    assert sorted(mailboxes.messages) == sorted(
+        (recipient, title) for recipient in valid for title in (safety_stop, outage, recovery)
+    )
+
+
+async def test_corrected_address_list_notifies_only_new_recipient() -> None:
+    mailboxes = Mailboxes("gone@example.org")
+    with mail_server(mailboxes) as port:
+        url = f"mailto://127.0.0.1:{port}?from=medmost@example.org&mode=insecure&to=duty@example.org"
+        harness = smtp_harness(f"{url},gone@example.org")
+        await harness.emit("brake", object_kind="policy")
+        await harness.advance(1)
+        harness.contacts = ContactSettings(
+            people=(Recipient(name="Дежурный", urls=(f"{url},new@example.org",)),)
+        )
+        harness.restart()
+        await harness.advance(60)
+        harness.contacts = ContactSettings(people=(Recipient(name="Дежурный", urls=(url,)),))
+        harness.restart()
+        await harness.advance(60)
+    assert [recipient for recipient, _ in mailboxes.messages] == ["duty", "new"]
+    assert harness.stored is not None
+    assert decode(harness.stored).outbox == ()
+
+
+async def test_crash_does_not_resend_to_completed_recipients() -> None:
+    class Killed(BaseException):
+        pass
+
+    harness = NotifierHarness(
+        ContactSettings(
+            people=(Recipient(name="Смена", urls=("mailto://h?from=m@h.ru&to=a@h.ru,b@h.ru,c@h.ru",)),)
+        )
+    )
+    reached: list[str] = []
+
+    async def send(url: str, title: str, body: str, recipient: str) -> bool:
+        reached.append(recipient)
+        if len(reached) == 2:
+            raise Killed
+        return True
+
+    harness.send = send
+    harness.restart()
+    await harness.emit("brake", object_kind="policy")
+    with pytest.raises(Killed):
+        await harness.notifier.tick()
+    harness.restart()
+    await harness.advance(60)
+    assert [name[-7:-2] for name in reached] == ["@h.ru"] * 4
+    assert len(set(reached)) == 3
+    assert reached[1] == reached[2]
+
+
+async def test_rejected_notification_blocks_only_its_own_incident() -> None:
+    harness = NotifierHarness()
+    original_send = harness.send
+
+    async def send(url: str, title: str, body: str) -> bool:
+        return "нет связи" not in title and await original_send(url, title, body)
+
+    harness.send = send
+    harness.restart()
+    await harness.emit("unreachable")
+    await harness.advance(30)
+    await harness.emit("brake", object_kind="policy")
+    await harness.emit("reachable")
+    await harness.advance(30)
+    assert harness.titles == ["medmost: ЕМИАС: сработала защитная остановка, Полисы"]
+
+
+@pytest.mark.parametrize(
+    ("url", "count"),
+    [
+        ("tgram://123456789:abcdefghijklmnopqrstuvwxyzabcdefghi/12315544/@chan/", 2),
+        ("matrixs://user:pass@matrix.example.ru/#room/!rid:x.ru", 2),
+        ("rocket://user:pass@localhost/#chan/@u", 2),
+        ("mailtos://user:pass@example.ru?to=a@example.ru&cc=a@example.ru,b@example.ru&bcc=b@example.ru", 2),
+        ("mailtos://user:pass@example.ru?to=a@example.ru;b@example.ru%3Bc@example.ru", 3),
+        ("opsgenie://apikey/#team/@user", 2),
+        ("json://localhost/x", 1),
+        ("duty://one", 1),
+    ],
+)
+def test_url_is_split_into_recipients(url: str, count: int) -> None:
+    assert len(recipients(url)) == count
+
+
+@pytest.mark.parametrize("url", ["nowhere://x", "plain text", "mailto://"])
+def test_invalid_url_is_not_usable(url: str) -> None:
+    assert not is_valid_url(url)

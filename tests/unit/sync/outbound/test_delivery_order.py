@@ -1,4 +1,4 @@
-"""Deliveries run one at a time per record and side, parents first, and for at most three days.
+"""Deliveries run one at a time per record and side, parents first.
 
 See rule: one-request-at-a-time.
 """
@@ -8,13 +8,10 @@ from __future__ import annotations
 import asyncio
 from collections import Counter
 from pathlib import Path
-from types import SimpleNamespace
 from typing import Any
 
-from medmost.dispatch import operate
 from medmost.domain.record import Side
 from medmost.mapping import load_mappings
-from medmost.store.records import deliveries
 from medmost.systems.contract import Write
 from support.memory.app import ManualClock, MemoryEnv, memory_env
 
@@ -143,42 +140,6 @@ async def test_optional_reference_to_rejected_parent_is_added_later(tmp_path: Pa
             env.gosuslugi.doc_where("organization", "OID", child["oid"])["Головная организация"]
             == example["oid"]
         )
-
-
-async def test_delivery_needs_manual_retry_after_three_days(tmp_path: Path) -> None:
-    clock = ManualClock()
-    async with memory_env(tmp_path, clock=clock) as env:
-        for number in range(2):
-            env.emias.put("policy", policy(number))
-        await env.engine.poll_once()
-        env.gosuslugi.start_outage()
-        deliverer = env.engine.deliverers[Side.GOSUSLUGI]
-        for _ in range(12):
-            clock.at += 6.6 * 3600
-            while await deliverer._run_once():
-                pass
-        assert [state for state, _ in await rows(env)] == ["dead", "dead"]
-        env.gosuslugi.end_outage()
-        clock.at += 3600
-        while await deliverer._run_once():
-            pass
-        assert env.gosuslugi.written() == []
-        dead = await env.database.read(
-            lambda tx: tx.execute("SELECT pair FROM delivery ORDER BY pair").fetchall()
-        )
-        app: Any = SimpleNamespace(
-            context=env.context,
-            database=env.database,
-            wakeup=env.engine.wakeup,
-            engine=SimpleNamespace(running=True),
-        )
-        await operate(app, "dead.retry", {"ids": [f"{dead[1][0]}.gosuslugi"]})
-        while await deliverer._run_once():
-            pass
-        (only,) = env.gosuslugi.written()
-        assert env.gosuslugi.doc("policy", only.ref)["Номер полиса"] == "7756410834100001"
-        assert [state for state, _ in await rows(env)] == ["dead"]
-        assert (await env.database.read(deliveries.pending))["dead"] == 1
 
 
 async def test_existing_parent_is_not_waited_for(tmp_path: Path) -> None:

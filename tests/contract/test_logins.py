@@ -19,7 +19,7 @@ BASIC = "Basic bWVkbW9zdDpzZWNyZXQ="
 BY_HEADERS = {"X-User": "{client_id}", "X-Password": "{client_secret}"}
 
 
-class Clinic:
+class SessionKeyServer:
     """A server that returns a session key in a header and in the body, and records every request."""
 
     def __init__(self) -> None:
@@ -67,7 +67,7 @@ async def test_session_is_requested_and_sent(
 ) -> None:
     file = msgspec.to_builtins(shipped("emias"))
     file["login"] = login if "by" in login else {"by": "session", "at": "/login", **login}
-    clinic = Clinic()
+    clinic = SessionKeyServer()
     settings = EmiasSettings(
         base_url="http://127.0.0.1:1",
         webhook_secret="",

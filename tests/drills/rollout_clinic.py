@@ -46,7 +46,7 @@ class Visit:
     status: str = "booked"
 
 
-class Clinic:
+class RolloutUsers:
     """The users of both systems. Each action is a first entry, and adds its second entry to `unentered`."""
 
     def __init__(self, portal, emias):

@@ -35,7 +35,7 @@ def iso(at):
     return datetime.fromtimestamp(at, MOSCOW).isoformat()
 
 
-class Clinic(Site):
+class HealthySite(Site):
     """An installation that runs every job. The loops that only look for work run less often."""
 
     jobs = ()
@@ -117,7 +117,7 @@ def test_healthy_months_raise_no_alarm(tmp_path):
             assert (code, site.notified()) == (0, []), (day, status)
 
     assert DAILY_SLOTS * (DAYS_AHEAD - 1) > MAX_SMALL_KIND_PAIRS
-    with Clinic.create(tmp_path) as site:
+    with HealthySite.create(tmp_path) as site:
         site.excuse_skipped_hours()
         if not IS_FULL:
             site.configure("medmost.toml", "[audit]\nrotation_days = 7")
@@ -143,7 +143,7 @@ def test_only_a_manual_audit_lists_the_slots_that_ended_long_ago(tmp_path, clini
         await asyncio.sleep(5 * MINUTE)
         return await site.last_audit(), await site.app.verification.ages()
 
-    with Clinic.create(tmp_path, clinic) as site:
+    with HealthySite.create(tmp_path, clinic) as site:
         site.patch.setattr("medmost.features.reconciliation.audit.sliced.MAX_SMALL_KIND_PAIRS", 2)
         site.publish(1, count=5)
         site.skip_to(40, 9)

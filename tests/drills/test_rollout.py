@@ -14,7 +14,7 @@ from dataclasses import dataclass
 import pytest
 
 from drills.harness import DAY, HOUR, IS_FULL, MINUTE, Site
-from drills.rollout_clinic import BOOKING_DAYS, EMIAS, FIRST_MONDAY, PORTAL, Clinic, is_working_day
+from drills.rollout_clinic import BOOKING_DAYS, EMIAS, FIRST_MONDAY, PORTAL, RolloutUsers, is_working_day
 from medmost.config.defaults import write_defaults
 from medmost.domain.kinds import BUILTIN_KINDS
 from medmost.features.citizens.links.schemas import ImportLinks
@@ -80,7 +80,7 @@ class RolloutSite(Site):
     def __init__(self, loop, directory, clinic, mappings=None):
         super().__init__(loop, directory, clinic)
         self._complete_settings(directory, mappings or {})
-        self.users = Clinic(self.portal, self.clinic.system)
+        self.users = RolloutUsers(self.portal, self.clinic.system)
         self.days_to_full = {}
         self.promoted = set()
         self._add_history()

@@ -39,7 +39,7 @@ def times(hour):
     return {"start": f"{DAY}T{hour:02}:00:00+03:00", "end": f"{DAY}T{hour:02}:30:00+03:00"}
 
 
-class Clinic:
+class DjangoClinic:
     """The clinic's staff, who use its API, and its database."""
 
     def __init__(self, url, database, session):
@@ -96,7 +96,7 @@ async def django_clinic(folder):
         )
     try:
         async with aiohttp.ClientSession() as session:
-            clinic = Clinic(f"http://127.0.0.1:{port}", database, session)
+            clinic = DjangoClinic(f"http://127.0.0.1:{port}", database, session)
 
             async def signed_in():
                 try:

@@ -8,7 +8,7 @@ import pytest
 from medmost.systems.adapter.definition.load import shipped
 from services.brokers import broker
 from support.memory.fhir import Resource
-from support.memory.fhir_clinic import BOOKING, MAPPINGS, Clinic, directory, slot
+from support.memory.fhir_clinic import BOOKING, MAPPINGS, FhirClinic, directory, slot
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(900)]
 
@@ -26,7 +26,7 @@ async def test_written_resources_are_valid() -> None:
     written: list[Resource] = []
     person = {rule.name: rule.example for rule in MAPPINGS["policy"].rule.fields}
     for name in ("fhir-r4", "fhir-rucore", "fhir-n3"):
-        clinic = Clinic(*directory(), slot(), file=shipped(name), client_secret="token")
+        clinic = FhirClinic(*directory(), slot(), file=shipped(name), client_secret="token")
         created = await clinic.create("policy", person)
         await clinic.update(
             "policy", created.ref, last_name="Новикова", patronymic=None, phone=None, email=None

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from medmost.systems.fhir.identifiers import SNILS
-from support.memory.fhir_clinic import Clinic, coded, directory, observation, patient, policy, ref, report
+from support.memory.fhir_clinic import FhirClinic, coded, directory, observation, patient, policy, ref, report
 
 NSI = "urn:oid:1.2.643.5.1.13.13."
 BLOOD = {"resourceType": "Specimen", "id": "u", "type": {"text": "Кровь венозная"}}
@@ -31,7 +31,7 @@ def signed_report(*results: str, **members) -> dict:
     return report(*results, **usual | members)
 
 
-def laboratory(specimen: dict = BLOOD) -> Clinic:
+def laboratory(specimen: dict = BLOOD) -> FhirClinic:
     """Return a clinic with one result that has everything that a document requires."""
     organization, doctor, *_ = directory()
     organization["identifier"].append(
@@ -47,4 +47,6 @@ def laboratory(specimen: dict = BLOOD) -> Clinic:
         "code": [coded("35", NSI + "11.1002")],
     }
     card = patient(identifier=[policy(), {"system": SNILS, "value": "11223344595"}])
-    return Clinic(organization, doctor, role, card, specimen, hemoglobin(141), signed_report("Observation/o"))
+    return FhirClinic(
+        organization, doctor, role, card, specimen, hemoglobin(141), signed_report("Observation/o")
+    )

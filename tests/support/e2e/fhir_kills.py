@@ -61,7 +61,7 @@ class RunResult:
         )
 
 
-class Clinic:
+class FhirStaff:
     """A client that reads and edits the FHIR server as the clinic's staff would."""
 
     def __init__(self, session: aiohttp.ClientSession, url: str) -> None:
@@ -145,7 +145,7 @@ async def synced_policies(systems: Systems, linked: list[Body]) -> dict[str, str
 class Round:
     """A series of kills with two edits before each, and the checks of their outcome."""
 
-    def __init__(self, systems: Systems, clinic: Clinic, policies: dict[str, str], number: int) -> None:
+    def __init__(self, systems: Systems, clinic: FhirStaff, policies: dict[str, str], number: int) -> None:
         self._systems = systems
         self._clinic = clinic
         self._policies = policies
@@ -207,7 +207,7 @@ async def run_scenario(
         aiohttp.ClientSession(headers=fresh) as session,
     ):
         replace_emias(systems, server, url)
-        clinic = Clinic(session, url)
+        clinic = FhirStaff(session, url)
         linked = await link_all_citizens(systems)
         moved = await command(systems, "migrate", "--json", within=900)
         assert moved.code == 0, str(moved)

@@ -118,7 +118,7 @@ def directory() -> list[Resource]:
     ]
 
 
-class Clinic:
+class FhirClinic:
     """A FHIR server that contains the given resources, and medmost's connection to it."""
 
     def __init__(

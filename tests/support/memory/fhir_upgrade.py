@@ -13,7 +13,7 @@ from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.sync.rereads.verification import Verification
 from medmost.systems.fhir import normalize
 from medmost.systems.fhir.normalize import context, observations, references, report, visit_actors
-from support.memory.fhir_clinic import FILE, Clinic
+from support.memory.fhir_clinic import FILE, FhirClinic
 
 AUDIT = AuditSettings()
 
@@ -70,7 +70,7 @@ def read_as_released(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(visit_actors, "_doctors", lambda practitioners, *_: practitioners)
 
 
-async def verify(clinic: Clinic, app, kind: str) -> int:
+async def verify(clinic: FhirClinic, app, kind: str) -> int:
     """Run a verification pass, and return the number of changes that count toward a safety stop."""
     app.context.clock.skipped_seconds += 1
     await app.engine.poll_once()  # a record counts once per cycle

@@ -59,7 +59,7 @@ def sample(kind):
 NUMBER = sample("policy")["policyNumber"]
 
 
-class Clinic:
+class UnannouncedClinic:
     """An API whose rows are edited directly, so their timestamps stay. A missing row is a 404."""
 
     def __init__(self, results):
@@ -115,7 +115,7 @@ class Clinic:
 
 @asynccontextmanager
 async def synchronized(folder, results=2, file=FILE, *, by_card=False):
-    clinic = Clinic(results)
+    clinic = UnannouncedClinic(results)
     if by_card:
         file += BY_CARD
         (folder / "kinds").mkdir(exist_ok=True)

@@ -10,7 +10,7 @@ import pytest
 from medmost.domain.errors import Fatal
 from medmost_demo.fhir_data import FhirData
 from medmost_demo.fhir_files import add_fictional_identifiers, batches, read_directory
-from support.memory.fhir_clinic import Clinic, observation, patient, ref, report
+from support.memory.fhir_clinic import FhirClinic, observation, patient, ref, report
 
 
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
@@ -43,7 +43,7 @@ async def test_export_is_loaded_and_other_files_are_named(tmp_path: Path, encodi
         "Organization",
         "DiagnosticReport",
     ]
-    fields = await Clinic(*batch).fields("result", "r")
+    fields = await FhirClinic(*batch).fields("result", "r")
     assert (fields["policy_number"], fields["observations"][0]["value"]) == (number, "5")
     assert fields["organization_oid"] == batch[2]["identifier"][-1]["value"]
 

@@ -12,7 +12,7 @@ from medmost.mapping.hiv_names import HIV_CODES, names_hiv
 from medmost.mapping.load import with_in_person_services
 from medmost.mapping.restrictions import ASSIGNING_DICTIONARIES, CodeList, assigned_codes
 from support.memory.app import mappings
-from support.memory.fhir_clinic import MAPPINGS, Clinic, observation, patient, ref, report
+from support.memory.fhir_clinic import MAPPINGS, FhirClinic, observation, patient, ref, report
 from support.memory.patients import result
 from support.paths import ROOT, SHARED
 
@@ -101,7 +101,7 @@ def test_name_is_not_the_reason_if_a_code_is_listed_and_gives_no_code() -> None:
 
 @pytest.mark.parametrize(("panel", "is_withheld"), [("Скрининг ВИЧ", True), ("Серология", False)])
 async def test_name_of_a_fhir_panel_that_has_no_row(panel: str, is_withheld: bool) -> None:
-    clinic = Clinic(
+    clinic = FhirClinic(
         patient(),
         observation("panel", code={"text": panel}, hasMember=[ref("Observation/o")]),
         observation(
@@ -122,7 +122,7 @@ async def test_fhir_value_is_also_named_by_its_code_and_its_other_reports(
         {"coding": [{"code": "7918-6", "display": name}]} if place == "coding" else {}
     )
     other = report("Observation/o", id="other", code={"text": name if place == "other report" else "Сводка"})
-    clinic = Clinic(
+    clinic = FhirClinic(
         patient(), observation(code=code, valueString="обнаружены"), other, report("Observation/o")
     )
     async with clinic.synchronized(
@@ -137,7 +137,7 @@ async def test_title_of_a_larger_report_does_not_withhold_one_of_its_values(tmp_
     contained = {"contained": [hiv]} if hiv_row == "#hiv" else {}
     larger = report("Observation/o", hiv_row, id="all", code={"text": "Биохимия, ВИЧ, RW"}, **contained)
     alt = observation(code={"text": "АЛТ"}, valueString="24")
-    clinic = Clinic(patient(), alt, *([] if contained else [hiv]), larger, report("Observation/o"))
+    clinic = FhirClinic(patient(), alt, *([] if contained else [hiv]), larger, report("Observation/o"))
     async with clinic.synchronized(
         tmp_path, compiled=with_in_person_services(MAPPINGS, ["A26.06.049"])
     ) as app:

@@ -57,7 +57,7 @@ async def site_with(folder, labels, system="file"):
             await site.verify()
             yield site
         return
-    clinic = fhir.Clinic(per_minute=6_000_000)
+    clinic = fhir.FhirClinic(per_minute=6_000_000)
     clinic.server.now = datetime.now(UTC) - timedelta(hours=1)
     clinic.put(fhir.patient())
     times = stated_times(fhir.FILE.collections, fhir.FILE, AUDIT)

@@ -25,7 +25,7 @@ from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.rewording import is_rewording
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from support.memory.app import MemoryEnv, mappings, memory_env
-from support.memory.fhir_clinic import Clinic, coded, observation, patient, ref, report
+from support.memory.fhir_clinic import FhirClinic, coded, observation, patient, ref, report
 from support.memory.results import differences, repair, withdraw_consent
 from support.memory.samples import POLICY_NUMBER, document
 
@@ -290,7 +290,7 @@ async def test_number_of_a_deleted_result_carries_no_mark_to_another_patient(tmp
         assert "Результат" not in (await copy_of(env))["Заключение"]
 
 
-async def deliver_in_earlier_wording(clinic: Clinic, env: MemoryEnv) -> None:
+async def deliver_in_earlier_wording(clinic: FhirClinic, env: MemoryEnv) -> None:
     """Store and deliver a report as release 0.4.0 worded it: without its specimen."""
     urine = {"resourceType": "Specimen", "id": "u", "type": {"text": "Моча"}}
     clinic.put(urine, observation(valueInteger=5), report("Observation/o", specimen=[ref("Specimen/u")]))
@@ -302,7 +302,7 @@ async def deliver_in_earlier_wording(clinic: Clinic, env: MemoryEnv) -> None:
 
 
 async def test_new_wording_of_a_connector_is_not_a_correction(tmp_path: Path) -> None:
-    clinic = Clinic(patient())
+    clinic = FhirClinic(patient())
     async with clinic.synchronized(tmp_path) as env:
         await deliver_in_earlier_wording(clinic, env)
         await repair(env, "r")
@@ -313,7 +313,7 @@ async def test_new_wording_of_a_connector_is_not_a_correction(tmp_path: Path) ->
 
 
 async def test_new_wording_does_not_replace_a_signed_document(tmp_path: Path) -> None:
-    clinic = Clinic(patient())
+    clinic = FhirClinic(patient())
     async with clinic.synchronized(tmp_path) as env:
         await deliver_in_earlier_wording(clinic, env)
         sign_results(env)
@@ -350,7 +350,7 @@ def glucose_report(*others):
     ],
 )
 async def test_fhir_report_is_marked_only_for_its_findings(tmp_path, resources, word) -> None:
-    clinic = Clinic(patient(), BLOOD, glucose(), glucose_report())
+    clinic = FhirClinic(patient(), BLOOD, glucose(), glucose_report())
     async with clinic.synchronized(tmp_path) as env:
         clinic.put(*resources)
         await env.synchronize()
@@ -370,13 +370,13 @@ async def test_fhir_report_is_marked_only_for_its_findings(tmp_path, resources, 
 )
 async def test_words_of_a_fhir_title_are_findings(tmp_path, code, words) -> None:
     before = glucose_report() | {"code": {"text": "Мазок из левой ноздри"}}
-    clinic = Clinic(patient(), BLOOD, glucose(), before)
+    clinic = FhirClinic(patient(), BLOOD, glucose(), before)
     async with clinic.synchronized(tmp_path) as env:
         clinic.put(before | {"code": code})
         assert await marks_of(env) == words
 
 
-async def deliver_as_released(clinic: Clinic, env: MemoryEnv, reword=lambda _: None) -> None:
+async def deliver_as_released(clinic: FhirClinic, env: MemoryEnv, reword=lambda _: None) -> None:
     """Store and deliver a report as release 0.5.0 did: with its version, and without stated findings."""
     old = await clinic.record("result", "r")
     old.doc["medmost"] = {"findings": "digest"}
@@ -389,7 +389,7 @@ async def deliver_as_released(clinic: Clinic, env: MemoryEnv, reword=lambda _: N
 @pytest.mark.parametrize("is_signed", [False, True])
 @pytest.mark.parametrize("is_saved_again", [False, True])
 async def test_trial_withdraws_only_a_correction_by_the_clinic(tmp_path, is_saved_again, is_signed) -> None:
-    clinic = Clinic(patient())
+    clinic = FhirClinic(patient())
     async with clinic.synchronized(tmp_path) as env:
         clinic.put(glucose(), report("Observation/o"))
         await deliver_as_released(
@@ -410,7 +410,7 @@ async def test_trial_withdraws_only_a_correction_by_the_clinic(tmp_path, is_save
 
 @pytest.mark.parametrize("has_consent", [True, False])
 async def test_version_that_only_adds_the_order_is_not_a_change(tmp_path, has_consent) -> None:
-    clinic = Clinic(patient())
+    clinic = FhirClinic(patient())
     async with clinic.synchronized(tmp_path) as env:
         order = {"resourceType": "ServiceRequest", "id": "s", "status": "completed"}
         clinic.put(glucose(), report("Observation/o", basedOn=[ref("ServiceRequest/s")]), order)
@@ -436,7 +436,7 @@ async def test_version_that_only_adds_the_order_is_not_a_change(tmp_path, has_co
     ],
 )
 async def test_change_of_a_copy_from_an_earlier_release_is_marked(tmp_path, before, after) -> None:
-    clinic = Clinic(patient())
+    clinic = FhirClinic(patient())
     async with clinic.synchronized(tmp_path) as env:
         clinic.put(before, report("Observation/o"))
         await deliver_as_released(clinic, env)
@@ -487,7 +487,7 @@ async def marks_of(env: MemoryEnv) -> list[str]:
     ],
 )
 async def test_rows_with_one_name_are_compared_by_their_time(tmp_path, resources, words) -> None:
-    clinic = Clinic(patient(), *CURVE)
+    clinic = FhirClinic(patient(), *CURVE)
     async with clinic.synchronized(tmp_path) as env:
         clinic.put(*resources)
         assert await marks_of(env) == words
@@ -503,7 +503,7 @@ async def test_rows_with_one_name_are_compared_by_their_time(tmp_path, resources
 )
 async def test_value_is_an_addition_only_if_it_was_pending(tmp_path, status, reason, word) -> None:
     absent = point("c", 14, None, status=status, dataAbsentReason=coded(reason))
-    clinic = Clinic(patient(), *CURVE, absent)
+    clinic = FhirClinic(patient(), *CURVE, absent)
     async with clinic.synchronized(tmp_path) as env:
         clinic.put(point("c", 14, 4.9))
         assert await marks_of(env) == [word]
@@ -512,7 +512,7 @@ async def test_value_is_an_addition_only_if_it_was_pending(tmp_path, status, rea
 @pytest.mark.parametrize("state", ["plain", "signed", "without consent"])
 @pytest.mark.parametrize("is_saved_again", [False, True])
 async def test_findings_stored_by_0_6_cause_no_mark_or_signature(tmp_path, state, is_saved_again) -> None:
-    clinic = Clinic(patient())
+    clinic = FhirClinic(patient())
     async with clinic.synchronized(tmp_path) as env:
         clinic.put(*CURVE)
         await deliver_as_released(clinic, env, lambda doc: doc.update(medmost={"stated": CURVE_IN_0_6}))
@@ -552,7 +552,7 @@ async def test_removed_prefix_is_a_correction_unless_it_named_the_only_organism(
         doc["contained"][1]["code"]["text"] = f"{named}: Ампициллин"
         doc["conclusion"] = doc["conclusion"].replace("Ампициллин", f"{named}: Ампициллин")
 
-    clinic = Clinic(patient())
+    clinic = FhirClinic(patient())
     async with clinic.synchronized(tmp_path) as env:
         clinic.put(
             observation("a", code={"text": "Микроорганизм"}, valueString="Escherichia coli"),
@@ -570,7 +570,7 @@ async def test_removed_prefix_is_a_correction_unless_it_named_the_only_organism(
 
 
 async def test_signed_copy_with_a_guessed_specimen_is_corrected(tmp_path) -> None:
-    clinic = Clinic(patient())
+    clinic = FhirClinic(patient())
     async with clinic.synchronized(tmp_path) as env:
         clinic.put(glucose(), report("Observation/o"))
         await deliver_as_released(clinic, env, lambda doc: doc.update(conclusion="Биоматериал: Сыворотка"))
@@ -580,7 +580,7 @@ async def test_signed_copy_with_a_guessed_specimen_is_corrected(tmp_path) -> Non
 
 
 async def test_new_wording_does_not_withdraw_the_copy_of_a_patient_without_consent(tmp_path) -> None:
-    clinic = Clinic(patient())
+    clinic = FhirClinic(patient())
     async with clinic.synchronized(tmp_path) as env:
         await deliver_in_earlier_wording(clinic, env)
         await withdraw_consent(env)
@@ -592,7 +592,7 @@ async def test_new_wording_does_not_withdraw_the_copy_of_a_patient_without_conse
 
 
 async def test_restriction_without_a_version_is_not_new_wording(tmp_path) -> None:
-    clinic = Clinic(patient())
+    clinic = FhirClinic(patient())
     async with clinic.synchronized(tmp_path) as env:
         await deliver_in_earlier_wording(clinic, env)
         pair = (await pair_of(env)).pair

@@ -38,7 +38,7 @@ def _example(kind: str) -> dict[str, Any]:
     return {rule.name: rule.example for rule in mappings()[kind].rule.fields}
 
 
-class Clinic:
+class PolicyOffice:
     def __init__(self, env: ConsoleEnv) -> None:
         self.env = env
         self.backend = env.backend
@@ -72,10 +72,10 @@ class Clinic:
 
 
 @asynccontextmanager
-async def clinic(directory: Path) -> AsyncIterator[Clinic]:
+async def clinic(directory: Path) -> AsyncIterator[PolicyOffice]:
     """Set up Anna, linked by her old policy, with one lab result."""
     async with console_env(directory) as env:
-        scenario = Clinic(env)
+        scenario = PolicyOffice(env)
         scenario.old = scenario.policy(OLD)  # type: ignore[attr-defined]
         scenario.analysis("old", OLD)
         await env.backend.synchronize()
@@ -188,7 +188,7 @@ async def test_revoking_link_clears_uncertain_match(tmp_path: Path) -> None:
 
 async def test_link_covers_policies_that_predate_it(tmp_path: Path) -> None:
     async with console_env(tmp_path) as env:
-        anna = Clinic(env)
+        anna = PolicyOffice(env)
         anna.policy(OLD, status="closed")
         anna.policy(NEW)
         anna.analysis("old", OLD)

@@ -18,7 +18,7 @@ from medmost.systems.http.transport import HttpRequest, HttpResponse
 from support.console.server import app_of
 from support.engine.bench import Bench
 from support.memory.app import ManualClock
-from support.memory.fhir_clinic import BOOKING, MAPPINGS, Clinic, directory, patient, slot
+from support.memory.fhir_clinic import BOOKING, MAPPINGS, FhirClinic, directory, patient, slot
 from support.memory.visits import pass_minutes
 from support.stepped.systems import Behavior
 from support.stepped.users import PATIENTS
@@ -31,7 +31,7 @@ OUTCOME = {"resourceType": "OperationOutcome", "issue": [{"code": "exception", "
     ("form", "end"), [("json", "success"), ("text", "success"), ("json", "withdrawal"), ("json", "rejection")]
 )
 async def test_explanation_is_stored_until_the_delivery_ends(tmp_path: Path, form: str, end: str) -> None:
-    clinic = Clinic(*directory(), patient(), slot())
+    clinic = FhirClinic(*directory(), patient(), slot())
     failure = {
         "json": clinic.server.respond(500, OUTCOME),
         "text": HttpResponse(500, {"Content-Type": "text/plain"}, TEXT.encode()),

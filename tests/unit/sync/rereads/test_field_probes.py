@@ -155,7 +155,7 @@ def count_at_portal(env, name):
 async def test_a_value_at_a_path_with_a_selector_is_cleared_after_one_sample(tmp_path, others, telecom):
     phone = {"system": "phone", "value": "+74956120000"}
     organizations = [organization(number, telecom=[phone]) for number in range(1 + others)]
-    clinic = fhir.Clinic(*organizations, per_minute=6_000_000)
+    clinic = fhir.FhirClinic(*organizations, per_minute=6_000_000)
     async with clinic.synchronized(tmp_path) as env:
         assert count_at_portal(env, "Телефон") == 1 + others
         clinic.put(
@@ -174,7 +174,7 @@ RETYPED = KPP | {"system": "urn:clinic:number"}
 
 @pytest.mark.parametrize(("ending", "kept"), [("released", 4), ("removed", 4), ("reverted", 5)])
 async def test_one_identifier_with_another_system_is_kept_and_listed(tmp_path, ending, kept):
-    clinic = fhir.Clinic(*(organization(number, KPP) for number in range(5)), per_minute=6_000_000)
+    clinic = fhir.FhirClinic(*(organization(number, KPP) for number in range(5)), per_minute=6_000_000)
     async with clinic.synchronized(tmp_path) as env:
         app = SimpleNamespace(**vars(env), wakeup=env.engine.wakeup)
         for name in ("ГП 1", "ГП 2"):
@@ -192,7 +192,7 @@ async def test_one_identifier_with_another_system_is_kept_and_listed(tmp_path, e
 
 
 async def test_third_identifier_with_another_system_holds_the_field(tmp_path):
-    clinic = fhir.Clinic(*(organization(number, KPP) for number in range(5)), per_minute=6_000_000)
+    clinic = fhir.FhirClinic(*(organization(number, KPP) for number in range(5)), per_minute=6_000_000)
     async with clinic.synchronized(tmp_path) as env:
         for number in range(5):
             clinic.put(organization(number, RETYPED))
@@ -204,7 +204,7 @@ async def test_third_identifier_with_another_system_holds_the_field(tmp_path):
 async def test_value_that_another_row_has_always_had_is_not_taken_for_moved(tmp_path):
     phone = {"system": "phone", "value": "+74956120000"}
     fax = phone | {"system": "fax"}
-    clinic = fhir.Clinic(*(organization(n, telecom=[phone, fax]) for n in range(3)), per_minute=6_000_000)
+    clinic = fhir.FhirClinic(*(organization(n, telecom=[phone, fax]) for n in range(3)), per_minute=6_000_000)
     async with clinic.synchronized(tmp_path) as env:
         clinic.put(organization(0, telecom=[fax]))
         await env.synchronize()
@@ -215,7 +215,7 @@ async def test_value_that_another_row_has_always_had_is_not_taken_for_moved(tmp_
 async def test_label_that_one_order_loses_restores_all_of_its_results(tmp_path, orders, shown):
     label = {"system": "http://terminology.hl7.org/CodeSystem/v3-Confidentiality", "code": "R"}
     plain = [{"resourceType": "ServiceRequest", "id": f"s{n}", "status": "completed"} for n in range(orders)]
-    clinic = fhir.Clinic(fhir.patient(), per_minute=6_000_000)
+    clinic = fhir.FhirClinic(fhir.patient(), per_minute=6_000_000)
     async with clinic.synchronized(tmp_path) as env:
         clinic.put(*(order | {"meta": {"security": [label]}} for order in plain))
         for n in range(5):

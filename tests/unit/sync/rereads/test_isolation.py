@@ -190,7 +190,7 @@ async def _empty_world(folder, target):
             world.clinic.add("patients", "0", rest.sample("policy") | other, days=0)
             yield RestWorld(world, target)
         return
-    clinic = fhir.Clinic(per_minute=6_000_000)
+    clinic = fhir.FhirClinic(per_minute=6_000_000)
     for n, number in enumerate(NUMBERS):
         identifier = [fhir.policy(number)]
         clinic.put(fhir.patient(f"n{n}", identifier=identifier))
@@ -405,7 +405,7 @@ async def test_card_that_fails_after_its_coverage_has_changed_is_not_in_sync(tmp
 
 
 async def test_search_does_not_take_a_failing_card_for_missing():
-    clinic = fhir.Clinic(
+    clinic = fhir.FhirClinic(
         fhir.patient("other", identifier=[]),
         fhir.patient("n0", identifier=[]),
         fhir.coverage("c", identifier=[fhir.policy(fhir.POLICY)], beneficiary=fhir.ref("Patient/n0")),
@@ -633,7 +633,7 @@ async def test_canceled_result_on_an_unreadable_card_is_withdrawn(tmp_path):
 
 
 async def test_vaccination_moved_to_an_unreadable_card_is_withdrawn(tmp_path):
-    clinic = fhir.Clinic(fhir.patient(), fhir.immunization())
+    clinic = fhir.FhirClinic(fhir.patient(), fhir.immunization())
     async with clinic.synchronized(tmp_path) as env:
         assert env.gosuslugi.refs("vaccination")
         clinic.put(fhir.immunization(patient=fhir.ref("Patient/hidden")))
@@ -642,7 +642,7 @@ async def test_vaccination_moved_to_an_unreadable_card_is_withdrawn(tmp_path):
 
 
 async def test_appointment_moved_to_an_unreadable_card_stays_booked_but_not_in_sync(tmp_path):
-    clinic = fhir.Clinic(fhir.patient(), *fhir.directory())
+    clinic = fhir.FhirClinic(fhir.patient(), *fhir.directory())
     start = datetime.now(UTC).replace(second=0, microsecond=0) + timedelta(days=10)
     times = {"start": start.isoformat(), "end": (start + timedelta(minutes=15)).isoformat()}
     async with clinic.synchronized(tmp_path) as env:

@@ -187,7 +187,7 @@ def test_retry_of_a_single_link_overtakes_an_import(tmp_path):
 @pytest.mark.parametrize("is_history", [True, False])
 def test_short_rows_may_need_several_minutes(tmp_path, monkeypatch, is_history):
     monkeypatch.setattr("contract.system_harness.MachineClock", LoopClock)
-    clinic = rest.Clinic(150)
+    clinic = rest.UnannouncedClinic(150)
     file = rest.FILE.replace("order: any", "rows: short, order: any")
 
     async def respond(request):
@@ -206,7 +206,7 @@ def test_short_rows_may_need_several_minutes(tmp_path, monkeypatch, is_history):
     ("patients", "list_fails", "max_calls"), [(40, False, 5), (1000, False, 40), (40, True, 21)]
 )
 async def test_history_lists_its_patients_if_that_is_cheaper(tmp_path, patients, list_fails, max_calls):
-    clinic = rest.Clinic(0)
+    clinic = rest.UnannouncedClinic(0)
     clinic.page_rows = 20
     clinic.tables["patients"].clear()
     clinic.failures = {"/patients": 500} if list_fails else {}

@@ -229,7 +229,7 @@ async def test_a_reloaded_fhir_server_triggers_a_stop_whose_release_replaces_the
 ):
     monkeypatch.setattr(verification_module, "COMMAND_WAIT_SECONDS", 0.0)
     resources = [fhir.patient(), fhir.observation(), fhir.report("Observation/o")]
-    clinic = fhir.Clinic(*resources, per_minute=6_000_000)
+    clinic = fhir.FhirClinic(*resources, per_minute=6_000_000)
     async with clinic.synchronized(tmp_path) as env:
         object.__setattr__(env.context, "stated_times", stated_times(KINDS, fhir.FILE, AuditSettings()))
         verification = Verification(

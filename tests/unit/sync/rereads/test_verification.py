@@ -215,7 +215,7 @@ def test_background_requests_yield_to_synchronization():
 
 @pytest.mark.parametrize(("type_", "id_"), [("DiagnosticReport", "r"), ("Observation", "o")])
 async def test_a_fhir_label_without_a_new_version_withdraws_the_copy(tmp_path, type_, id_):
-    clinic = fhir.Clinic(
+    clinic = fhir.FhirClinic(
         fhir.patient(), fhir.observation(), fhir.report("Observation/o"), per_minute=6_000_000
     )
     async with clinic.synchronized(tmp_path) as env:

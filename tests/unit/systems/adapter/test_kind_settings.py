@@ -49,7 +49,7 @@ SECRET = "fictional-secret"
 PATIENTS = [Patient("p1", "7701"), Patient("p2", "7702")]
 
 
-class Clinic:
+class KindSettingsApi:
     def __init__(self) -> None:
         self.owners = {"a": "p1", "b": "p2"}
         self.failing = ""
@@ -80,7 +80,7 @@ class StoredPatients(FixedPatients):
         return next((each for each in PATIENTS if each.policy_number == doc["medmost"]["patient"]), None)
 
 
-def connect(folder: Path, clinic: Clinic, text: str = SYSTEM) -> KindRouter:
+def connect(folder: Path, clinic: KindSettingsApi, text: str = SYSTEM) -> KindRouter:
     system = connected(folder, text, clinic, client_secret=SECRET)
     assert isinstance(system, KindRouter)
     system.patients = StoredPatients(PATIENTS)
@@ -93,7 +93,7 @@ async def owners(system: KindRouter) -> dict[str, Any]:
 
 
 async def test_record_that_leaves_a_list_is_read_with_its_new_patient(tmp_path: Path) -> None:
-    clinic = Clinic()
+    clinic = KindSettingsApi()
     system = connect(tmp_path, clinic)
     assert await owners(system) == {"a": "7701", "b": "7702"}
     clinic.owners["a"] = "p3"
@@ -101,7 +101,7 @@ async def test_record_that_leaves_a_list_is_read_with_its_new_patient(tmp_path: 
 
 
 async def test_failing_list_does_not_block_other_patients(tmp_path: Path) -> None:
-    clinic = Clinic()
+    clinic = KindSettingsApi()
     clinic.failing = "p1"
     pages = connect(tmp_path, clinic).changes("result", None)
     assert [row.ref for row in (await anext(pages)).observations] == ["b"]
@@ -110,7 +110,7 @@ async def test_failing_list_does_not_block_other_patients(tmp_path: Path) -> Non
 
 
 async def test_patient_without_an_id_is_not_listed(tmp_path: Path) -> None:
-    system = connect(tmp_path, Clinic())
+    system = connect(tmp_path, KindSettingsApi())
     trace = list[Any]()
     system.patients = FixedPatients([Patient(None, "7701")])
     with set_temporarily(TRACE, trace):
@@ -119,7 +119,9 @@ async def test_patient_without_an_id_is_not_listed(tmp_path: Path) -> None:
 
 
 async def test_record_can_be_read_from_its_patients_list(tmp_path: Path) -> None:
-    system = connect(tmp_path, Clinic(), SYSTEM.partition("    ids:")[0] + "    read: {from: list}\n")
+    system = connect(
+        tmp_path, KindSettingsApi(), SYSTEM.partition("    ids:")[0] + "    read: {from: list}\n"
+    )
     record = await system.read("result", "p2/b")
     assert record is not None
     assert (record.ref, (record.doc or {})["medmost"]) == ("p2/b", {"patient": "7702"})
@@ -133,7 +135,7 @@ async def test_record_is_created_under_its_patient(tmp_path: Path) -> None:
         "change: {guard: read}",
         'create: {ask: {card: "{patient_id}"}}',
     )
-    clinic = Clinic()
+    clinic = KindSettingsApi()
     system = connect(
         tmp_path, clinic, SYSTEM.partition("    ids:")[0] + "".join(f"    {key}\n" for key in keys)
     )
@@ -172,7 +174,7 @@ async def test_lists_use_half_of_the_rate_limit() -> None:
 
 
 async def test_read_only_system_is_never_written_to(tmp_path: Path) -> None:
-    system = connect(tmp_path, Clinic())
+    system = connect(tmp_path, KindSettingsApi())
     with pytest.raises(Refused):
         await system.delete("policy", "p1", 1, "key")
     kind = load_mappings(kind_folders(tmp_path, {Side.EMIAS: load_system(tmp_path / "system.yaml")}))[
@@ -199,7 +201,7 @@ async def test_read_only_system_is_never_written_to(tmp_path: Path) -> None:
 )
 def test_invalid_setting_is_reported(tmp_path: Path, old: str, new: str, error: str) -> None:
     with pytest.raises(Fatal, match=error):
-        connect(tmp_path, Clinic(), SYSTEM.replace(old, new))
+        connect(tmp_path, KindSettingsApi(), SYSTEM.replace(old, new))
 
 
 def test_kind_overrides_inherited_keys(tmp_path: Path) -> None:
@@ -215,7 +217,7 @@ def test_kind_overrides_inherited_keys(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize("values", [False, True])
 async def test_trace_has_no_secrets_and_values_only_on_request(tmp_path: Path, values: bool) -> None:
-    system = connect(tmp_path, Clinic())
+    system = connect(tmp_path, KindSettingsApi())
     tracer = Tracer(load_system(tmp_path / "system.yaml"), system._settings, values=values)
     with set_temporarily(TRACE, tracer.exchanges):
         await owners(system)

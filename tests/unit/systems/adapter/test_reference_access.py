@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from contract.system_harness import connected
 from medmost.systems.adapter.record import ADDED
-from support.memory.unannounced_clinic import FILE, Clinic, sample
+from support.memory.unannounced_clinic import FILE, UnannouncedClinic, sample
 
 IDS = "ids: {patient: {of: patients, id: card, shows: policyNumber}}\n"
 
 
 async def test_access_returns_between_the_list_and_the_witness(tmp_path):
-    clinic = Clinic(1)
+    clinic = UnannouncedClinic(1)
     clinic.tables["results"]["0"]["card"] = "1"
     clinic.add("patients", "2", sample("policy") | {"policyNumber": "7799000000000011"})
     cards = clinic.tables["patients"]

@@ -26,7 +26,15 @@ from support.memory import fhir_clinic as fhir
 from support.memory.app import memory_env
 from support.memory.patients import ANNA, BORIS, VERA, document, result, results
 from support.memory.systems import both_systems
-from support.memory.unannounced_clinic import BY_CARD, FILE, NUMBER, SORTED, Clinic, sample, synchronized
+from support.memory.unannounced_clinic import (
+    BY_CARD,
+    FILE,
+    NUMBER,
+    SORTED,
+    UnannouncedClinic,
+    sample,
+    synchronized,
+)
 
 STRANGER = {"policyNumber": BORIS, "lastName": "Горина", "snils": "08765430300", "birthDate": "1964-02-03"}
 SUMMARIES = FILE.replace("items: rows", "items: rows, rows: short")
@@ -54,16 +62,16 @@ def time(monkeypatch: pytest.MonkeyPatch) -> SimpleNamespace:
     return time
 
 
-def add_results(clinic: Clinic, ids: range, days: float = 0, **members: Any) -> None:
+def add_results(clinic: UnannouncedClinic, ids: range, days: float = 0, **members: Any) -> None:
     for n in ids:
         clinic.add("results", str(n), sample("result") | {"documentId": f"d{n}", "card": "1"} | members, days)
 
 
-def reuse_card(clinic: Clinic) -> None:
+def reuse_card(clinic: UnannouncedClinic) -> None:
     clinic.add("patients", "1", sample("policy") | STRANGER, days=0)
 
 
-def card_requests(clinic: Clinic) -> list[str]:
+def card_requests(clinic: UnannouncedClinic) -> list[str]:
     return [path for path in clinic.calls if path.startswith("/patients") and "results" not in path]
 
 
@@ -71,8 +79,8 @@ async def patients_in(pages: AsyncIterator[Any]) -> set[str]:
     return {record.doc["medmost"]["patient"] async for page in pages for record in page.observations}
 
 
-async def with_cached_card(folder: Path, file: str = FILE + BY_CARD) -> tuple[Clinic, Any]:
-    clinic = Clinic(0)
+async def with_cached_card(folder: Path, file: str = FILE + BY_CARD) -> tuple[UnannouncedClinic, Any]:
+    clinic = UnannouncedClinic(0)
     clinic.add("values", "1", {"code": "A", "card": "1"})
     add_results(clinic, range(1), order="1")
     system = connected(folder, file, clinic, per_minute=6_000_000)
@@ -172,7 +180,7 @@ class KnownCards(FixedPatients):
 
 
 async def test_new_records_under_a_reused_card_are_omitted(tmp_path: Path) -> None:
-    clinic = Clinic(0)
+    clinic = UnannouncedClinic(0)
 
     async def transport(request: HttpRequest) -> HttpResponse:
         is_nested = "results" in urlsplit(request.url).path
@@ -201,7 +209,7 @@ async def test_the_directory_reads_the_number_on_a_card(tmp_path: Path) -> None:
 
 
 async def test_fhir_reads_the_patient_with_every_page(tmp_path: Path) -> None:
-    clinic = fhir.Clinic(fhir.patient(), fhir.observation(valueInteger=5), fhir.report("Observation/o"))
+    clinic = fhir.FhirClinic(fhir.patient(), fhir.observation(valueInteger=5), fhir.report("Observation/o"))
     async with clinic.synchronized(tmp_path) as env:
         assert len(env.gosuslugi.refs("result")) == 1
         clinic.server.records.clear()

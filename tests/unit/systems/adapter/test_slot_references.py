@@ -31,7 +31,7 @@ NINE = "2027-01-11T09:00:00+03:00"
 TEN = "2027-01-11T10:00:00+03:00"
 
 
-class Clinic:
+class SlotReferenceApi:
     def __init__(self):
         self.tables = {
             "clinics": {1: {"oid": "1.2.3"}},
@@ -64,7 +64,7 @@ def booking(**values):
 
 
 async def test_a_booking_and_its_move_get_the_slot_of_the_chosen_doctor(tmp_path):
-    system = connected(tmp_path, FILE, clinic := Clinic())
+    system = connected(tmp_path, FILE, clinic := SlotReferenceApi())
     visit = await system.write(booking(slot={"start": NINE}, doctor="222", clinic="1.2.3", region="77"))
     assert clinic.tables["visits"][1] == {"slot_id": 2}
     slot = {"start": "2027-01-11T06:00:00Z", "room": "2"}
@@ -85,7 +85,7 @@ async def test_a_booking_and_its_move_get_the_slot_of_the_chosen_doctor(tmp_path
     ],
 )
 async def test_nothing_is_written_without_exactly_one_match(tmp_path, values, code, meaning):
-    system = connected(tmp_path, FILE, clinic := Clinic())
+    system = connected(tmp_path, FILE, clinic := SlotReferenceApi())
     with pytest.raises(Refused) as caught:
         await system.write(booking(**values))
     assert (caught.value.said, caught.value.means, clinic.tables["visits"]) == (code, meaning, {})
@@ -93,7 +93,7 @@ async def test_nothing_is_written_without_exactly_one_match(tmp_path, values, co
 
 async def test_a_single_value_is_ambiguous_even_if_only_one_match_is_cached(tmp_path):
     file = FILE.partition("ids:")[0] + "ids: {slot: {id: slot_id, of: slots, shows: starts_at}}"
-    system = connected(tmp_path, file, clinic := Clinic())
+    system = connected(tmp_path, file, clinic := SlotReferenceApi())
     clinic.tables["visits"][5] = {"slot_id": 1}
     await system.read("visit", "5")
     with pytest.raises(Refused, match="ambiguous_reference"):
@@ -112,4 +112,4 @@ async def test_a_single_value_is_ambiguous_even_if_only_one_match_is_cached(tmp_
 )
 def test_an_inconsistent_definition_is_rejected(tmp_path, original, mistake):
     with pytest.raises(Fatal, match="MM-SYSTEM-RULE"):
-        connected(tmp_path, FILE.replace(original, mistake), Clinic())
+        connected(tmp_path, FILE.replace(original, mistake), SlotReferenceApi())

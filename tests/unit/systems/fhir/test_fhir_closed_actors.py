@@ -6,7 +6,7 @@ import pytest
 
 from medmost.domain.errors import Refused
 from medmost.sync.rereads.promises import stated_times
-from support.memory.fhir_clinic import BOOKING, FILE, Clinic, coded, immunization, patient, ref
+from support.memory.fhir_clinic import BOOKING, FILE, FhirClinic, coded, immunization, patient, ref
 from support.memory.fhir_offices import (
     DOCTORS,
     offices,
@@ -69,7 +69,7 @@ def doctor(number: int = 1, **members) -> dict:
     ],
 )
 async def test_schedule_is_offered_and_booked_only_while_its_actors_work(actors, resources, is_open) -> None:
-    clinic = Clinic(*offices(), *resources, schedule(1, *actors), slot_of(1, "09:00"))
+    clinic = FhirClinic(*offices(), *resources, schedule(1, *actors), slot_of(1, "09:00"))
     fields = await clinic.fields("schedule", "s1")
     assert (fields["self_booking"], fields["doctor_snils"]) == (is_open, DOCTORS[1])
     if is_open:
@@ -82,7 +82,9 @@ async def test_schedule_is_offered_and_booked_only_while_its_actors_work(actors,
 
 @pytest.mark.parametrize("status", [401, 403, 500])
 async def test_service_that_cannot_be_read_closes_and_holds_nothing(status: int) -> None:
-    clinic = Clinic(*offices(), SERVICE | {"active": False}, schedule(1, *IN_PERSON, "HealthcareService/x"))
+    clinic = FhirClinic(
+        *offices(), SERVICE | {"active": False}, schedule(1, *IN_PERSON, "HealthcareService/x")
+    )
     server = clinic.server
     clinic.put(slot_of(1, "09:00"))
 
@@ -95,7 +97,7 @@ async def test_service_that_cannot_be_read_closes_and_holds_nothing(status: int)
 
 
 async def test_existing_visit_stays_and_can_be_canceled(tmp_path) -> None:
-    clinic = Clinic(*offices(), *visit(participant("Practitioner/d1")))
+    clinic = FhirClinic(*offices(), *visit(participant("Practitioner/d1")))
     async with clinic.synchronized(tmp_path, stated_times=TIMES) as app:
         before = shown_visits(app)
         clinic.put(doctor(active=False), room(1, status="inactive"))
@@ -110,14 +112,14 @@ async def test_existing_visit_stays_and_can_be_canceled(tmp_path) -> None:
 async def test_visit_in_a_closed_room_keeps_its_time_in_the_doctors_new_schedule() -> None:
     moved = schedule(1, "Practitioner/d1", "Location/r2") | {"id": "new"}
     new_slot = slot_of(1, "09:00") | {"id": "again", "schedule": ref("Schedule/new")}
-    clinic = Clinic(*offices(), room(1, status="inactive"), *visit(), moved, new_slot)
+    clinic = FhirClinic(*offices(), room(1, status="inactive"), *visit(), moved, new_slot)
     with pytest.raises(Refused):
         await clinic.create("visit", BOOKING | place(1, "09:00") | {"schedule_id": "new"})
 
 
 @pytest.mark.parametrize(("end", "is_booked"), [("2030-03-03", False), ("2030-03-04T00:00:00+03:00", True)])
 async def test_slot_after_the_last_day_of_the_horizon_is_not_booked(end: str, is_booked: bool) -> None:
-    clinic = Clinic(*offices(), schedule(1) | {"planningHorizon": {"end": end}}, slot_of(1, "09:00"))
+    clinic = FhirClinic(*offices(), schedule(1) | {"planningHorizon": {"end": end}}, slot_of(1, "09:00"))
     try:
         await clinic.create("visit", BOOKING | place(1, "09:00"))
     except Refused as error:
@@ -130,7 +132,7 @@ async def test_slot_after_the_last_day_of_the_horizon_is_not_booked(end: str, is
     [({}, "На дому"), ({"name": "Вызов на дому", "managingOrganization": ref("Organization/clinic")}, None)],
 )
 async def test_house_call_says_so_and_belongs_to_the_doctors_clinic(members: dict, shown: str | None) -> None:
-    clinic = Clinic(*offices(), HOME | members, *visit(participant("Location/home")))
+    clinic = FhirClinic(*offices(), HOME | members, *visit(participant("Location/home")))
     fields = await clinic.fields("visit", "a")
     assert (fields["room"], fields["organization_oid"]) == (
         shown or members["name"],
@@ -141,13 +143,13 @@ async def test_house_call_says_so_and_belongs_to_the_doctors_clinic(members: dic
 
 
 async def test_office_that_also_serves_house_calls_keeps_its_name() -> None:
-    clinic = Clinic(*offices(), room(1, type=[coded("OF"), coded("PTRES")]), *visit())
+    clinic = FhirClinic(*offices(), room(1, type=[coded("OF"), coded("PTRES")]), *visit())
     assert (await clinic.fields("visit", "a"))["room"] == "211"
 
 
 @pytest.mark.parametrize(("value", "copies", "states"), [(True, 0, {}), ("да", 1, {"invalid": 1})])
 async def test_subpotent_dose_loses_its_copy(tmp_path, value, copies, states) -> None:
-    clinic = Clinic(patient(), immunization())
+    clinic = FhirClinic(patient(), immunization())
     async with clinic.synchronized(tmp_path) as app:
         clinic.put(immunization(isSubpotent=value))
         await app.synchronize()

@@ -6,7 +6,7 @@ import pytest
 
 from medmost.systems.fhir.terminology import LOINC, SNOMED
 from support.memory.fhir import Resource
-from support.memory.fhir_clinic import Clinic, coded, observation, patient, ref, report
+from support.memory.fhir_clinic import FhirClinic, coded, observation, patient, ref, report
 
 FLAGS = "http://terminology.hl7.org/CodeSystem/v3-ObservationInterpretation"
 ABSENT = "http://terminology.hl7.org/CodeSystem/data-absent-reason"
@@ -31,7 +31,7 @@ async def read(*contained: Resource, **members) -> dict:
     inner = {link["reference"] for entry in contained for link in entry.get("hasMember", ())}
     top = [f"#{entry['id']}" for entry in contained if entry["resourceType"] == "Observation"]
     resource = report(*(link for link in top if link not in inner), contained=list(contained), **members)
-    fields = await Clinic(patient(), resource).fields("result", "r")
+    fields = await FhirClinic(patient(), resource).fields("result", "r")
     return fields | {"names": [entry["name"] for entry in fields["observations"]]}
 
 
@@ -241,7 +241,7 @@ async def test_rows_with_the_same_name_get_their_methods(methods, names) -> None
         for id_, method in zip("ab", methods, strict=True)
     ]
     single = observation(valueInteger=5, method={"text": "Гексокиназный"})
-    clinic = Clinic(patient(), *values, single, report("Observation/a", "Observation/b", "Observation/o"))
+    clinic = FhirClinic(patient(), *values, single, report("Observation/a", "Observation/b", "Observation/o"))
     assert [row["name"] for row in (await clinic.fields("result", "r"))["observations"]] == [
         *names,
         "Глюкоза",
@@ -261,7 +261,7 @@ async def test_rows_with_the_same_name_get_their_methods(methods, names) -> None
 )
 async def test_fasting_status_is_stated_with_the_specimen(status, text) -> None:
     blood = {"resourceType": "Specimen", "id": "u", "type": {"text": "Кровь"}, "collection": status}
-    clinic = Clinic(
+    clinic = FhirClinic(
         patient(), blood, observation(valueInteger=9), report("Observation/o", specimen=[ref("Specimen/u")])
     )
     fields = await clinic.fields("result", "r")
@@ -274,7 +274,7 @@ async def test_rows_get_their_own_fasting_status_if_their_specimens_differ() -> 
         collection = {"fastingStatusCodeableConcept": {"coding": [{"code": code}]}}
         resources.append({"resourceType": "Specimen", "id": code, "collection": collection})
         resources.append(observation(code, valueInteger=5, specimen=ref(f"Specimen/{code}")))
-    fields = await Clinic(patient(), *resources, report("Observation/F", "Observation/NF")).fields(
+    fields = await FhirClinic(patient(), *resources, report("Observation/F", "Observation/NF")).fields(
         "result", "r"
     )
     assert [row["name"] for row in fields["observations"]] == ["Глюкоза (натощак)", "Глюкоза (не натощак)"]

@@ -22,7 +22,7 @@ from support.memory.app import MemoryEnv
 from support.memory.fhir_clinic import (
     BOOKING,
     MAPPINGS,
-    Clinic,
+    FhirClinic,
     appointment,
     directory,
     immunization,
@@ -37,16 +37,16 @@ HOUR = timedelta(hours=1)
 
 
 def fail(
-    clinic: Clinic, when: Callable[[HttpRequest], object], status: int = 503, body: bytes = b"<html>"
+    clinic: FhirClinic, when: Callable[[HttpRequest], object], status: int = 503, body: bytes = b"<html>"
 ) -> None:
     clinic.server.before = lambda request: HttpResponse(status, {}, body) if when(request) else None
 
 
-def recover(clinic: Clinic) -> None:
+def recover(clinic: FhirClinic) -> None:
     clinic.server.before = lambda _: None
 
 
-def poller(app: MemoryEnv, clinic: Clinic) -> Poller:
+def poller(app: MemoryEnv, clinic: FhirClinic) -> Poller:
     return Poller(app.context, app.database, clinic.system, Wakeup())
 
 
@@ -57,7 +57,7 @@ async def values(app: MemoryEnv) -> list[str]:
 
 
 async def test_changes_during_the_failure_of_one_route_arrive_afterward(tmp_path: Path) -> None:
-    clinic = Clinic(patient(), observation(valueInteger=0), report("Observation/o"))
+    clinic = FhirClinic(patient(), observation(valueInteger=0), report("Observation/o"))
     own_error = clinic.server.reject(403, "denied").body
     failures = [(404, b"<html>"), (404, b""), (403, b"<html>"), (403, own_error), (200, b'{"ok": false}')]
     async with clinic.synchronized(tmp_path) as app:
@@ -80,7 +80,7 @@ async def test_changes_during_the_failure_of_one_route_arrive_afterward(tmp_path
 
 
 async def test_report_that_was_held_after_a_denied_read_is_read_again(tmp_path: Path) -> None:
-    clinic = Clinic(patient(), observation(valueInteger=5), report("Observation/o"))
+    clinic = FhirClinic(patient(), observation(valueInteger=5), report("Observation/o"))
     clinic.server.now += HOUR
     fail(clinic, lambda request: "/Observation" in request.url, 403, clinic.server.reject(403, "no").body)
     async with clinic.synchronized(tmp_path) as app:
@@ -93,7 +93,7 @@ async def test_report_that_was_held_after_a_denied_read_is_read_again(tmp_path: 
 
 
 async def test_history_resumes_after_each_failure() -> None:
-    clinic = Clinic(patient())
+    clinic = FhirClinic(patient())
     cursor = clinic.system.position_at(clinic.server.now)
     ids = {f"i{number}" for number in range(170)}
     for id_ in ids:
@@ -115,7 +115,7 @@ async def test_history_resumes_after_each_failure() -> None:
 
 
 async def test_first_cycle_skips_old_history_unless_records_are_already_stored(tmp_path: Path) -> None:
-    clinic = Clinic(patient(), observation(valueInteger=5), report("Observation/o"))
+    clinic = FhirClinic(patient(), observation(valueInteger=5), report("Observation/o"))
     async with clinic.synchronized(tmp_path) as app:
         clinic.server.remove("DiagnosticReport", "r")
         clinic.server.now += HOUR
@@ -127,19 +127,19 @@ async def test_first_cycle_skips_old_history_unless_records_are_already_stored(t
 
 async def test_check_warns_if_the_server_has_no_history() -> None:
     for has_history in (True, False):
-        clinic = Clinic(patient())
+        clinic = FhirClinic(patient())
         if not has_history:
             fail(clinic, lambda request: "_history" in request.url, 404, clinic.server.reject(404, "no").body)
         findings = (await check({"policy": MAPPINGS["policy"]}, {Side.EMIAS: clinic.system})).findings
         assert any(finding.code == "MM-CHECK-DELETES" for finding in findings) != has_history
 
 
-def slot_status(clinic: Clinic, id_: str = "s") -> str:
+def slot_status(clinic: FhirClinic, id_: str = "s") -> str:
     return clinic.server.records["Slot"][id_]["status"]
 
 
 async def test_interrupted_cancellation_frees_its_slot_later() -> None:
-    clinic = Clinic(*directory(), patient(), slot(status="busy"), appointment())
+    clinic = FhirClinic(*directory(), patient(), slot(status="busy"), appointment())
     fail(clinic, lambda request: request.method == "PUT")
     with pytest.raises(Transient) as caught:
         await clinic.update("visit", "a", status="cancelled")
@@ -157,7 +157,7 @@ async def test_interrupted_cancellation_frees_its_slot_later() -> None:
 
 @pytest.mark.parametrize("is_retried", [False, True])
 async def test_reservation_expires_only_without_an_appointment(is_retried: bool) -> None:
-    clinic = Clinic(*directory(), patient(), slot())
+    clinic = FhirClinic(*directory(), patient(), slot())
     fail(clinic, lambda request: request.url.endswith("/Appointment"), 404)
     with pytest.raises(Transient):
         await clinic.create("visit", BOOKING)
@@ -175,7 +175,7 @@ def is_transaction(request: HttpRequest) -> bool:
     return request.url.endswith("/fhir/")
 
 
-def race(clinic: Clinic, rival: dict) -> None:
+def race(clinic: FhirClinic, rival: dict) -> None:
     """Store `rival` just before medmost's next write."""
 
     def before(request: HttpRequest) -> None:
@@ -187,7 +187,7 @@ def race(clinic: Clinic, rival: dict) -> None:
 
 
 async def test_cancellation_is_one_write_with_transactions() -> None:
-    clinic = Clinic(*directory(), patient(), slot())
+    clinic = FhirClinic(*directory(), patient(), slot())
     clinic.server.transactions = True
     visit = await clinic.create("visit", BOOKING)
     assert slot_status(clinic) == "busy"
@@ -198,7 +198,7 @@ async def test_cancellation_is_one_write_with_transactions() -> None:
 
 @pytest.mark.parametrize("is_atomic", [True, False])
 async def test_slot_that_was_just_taken_gets_no_second_appointment(is_atomic: bool) -> None:
-    clinic = Clinic(*directory(), patient(), slot())
+    clinic = FhirClinic(*directory(), patient(), slot())
     clinic.server.transactions = True
     clinic.server.atomic = is_atomic
     race(clinic, slot(status="busy"))
@@ -209,7 +209,7 @@ async def test_slot_that_was_just_taken_gets_no_second_appointment(is_atomic: bo
 
 
 async def test_partial_transaction_is_undone_and_is_the_last_one() -> None:
-    clinic = Clinic(*directory(), patient(), slot(status="busy"), appointment())
+    clinic = FhirClinic(*directory(), patient(), slot(status="busy"), appointment())
     clinic.server.transactions = True
     clinic.server.atomic = False
     race(clinic, appointment(comment="confirmed by phone"))
@@ -222,7 +222,7 @@ async def test_partial_transaction_is_undone_and_is_the_last_one() -> None:
 
 
 async def test_slot_is_freed_separately_if_only_the_appointment_was_applied() -> None:
-    clinic = Clinic(*directory(), patient(), slot(status="busy"), appointment())
+    clinic = FhirClinic(*directory(), patient(), slot(status="busy"), appointment())
     clinic.server.transactions = True
     clinic.server.atomic = False
     race(clinic, slot(status="busy", comment="another room"))
@@ -233,7 +233,7 @@ async def test_slot_is_freed_separately_if_only_the_appointment_was_applied() ->
 @pytest.mark.parametrize("timeouts", [0, pytest.param(1, marks=pytest.mark.slow)])
 async def test_audit_finds_and_frees_only_leaked_slots(tmp_path: Path, timeouts: int) -> None:
     reserved = {"status": "busy", "identifier": [{"system": RESERVATION, "value": "mm-1"}]}
-    clinic = Clinic(*directory(), patient())
+    clinic = FhirClinic(*directory(), patient())
     async with clinic.synchronized(tmp_path) as app:
         clinic.put(slot(**reserved), slot(id="blocked", status="busy"), slot(id="used", **reserved))
         clinic.put(appointment(slot=[ref("Slot/used")]))

@@ -8,7 +8,7 @@ from medmost.domain.record import Observation, Side, StoredVersion
 from medmost.sync.inbound.ingest import ingest_list_page
 from medmost.systems.fhir.versions import after_stored
 from medmost.systems.http.limits import request_purpose
-from support.memory.fhir_clinic import Clinic, observation, patient, report
+from support.memory.fhir_clinic import FhirClinic, observation, patient, report
 
 RETRACTIONS = {
     "withdrawn": lambda clinic: clinic.put(report("Observation/o", status="entered-in-error")),
@@ -16,11 +16,11 @@ RETRACTIONS = {
 }
 
 
-def clinic_with_result() -> Clinic:
-    return Clinic(patient(), observation(valueString="4,1"), report("Observation/o"))
+def clinic_with_result() -> FhirClinic:
+    return FhirClinic(patient(), observation(valueString="4,1"), report("Observation/o"))
 
 
-async def read_from_replica(clinic: Clinic, old_report) -> Observation | None:
+async def read_from_replica(clinic: FhirClinic, old_report) -> Observation | None:
     reports = clinic.server.records["DiagnosticReport"]
     clinic.server.records["DiagnosticReport"] = {"r": old_report}
     try:

@@ -5,7 +5,16 @@ from __future__ import annotations
 import pytest
 
 from support.memory.fhir import BASE
-from support.memory.fhir_clinic import OTHER_POLICY, Clinic, coded, observation, patient, policy, ref, report
+from support.memory.fhir_clinic import (
+    OTHER_POLICY,
+    FhirClinic,
+    coded,
+    observation,
+    patient,
+    policy,
+    ref,
+    report,
+)
 
 LINES = ["E. coli", "Ампициллин", "устойчив", "Klebsiella", "Ампициллин", "устойчив"]
 NOTES = [{"text": line} for line in LINES]
@@ -16,7 +25,7 @@ SPECIMEN = {"resourceType": "Specimen", "id": "u", "note": NOTES}
 
 
 async def result(*resources: dict) -> dict:
-    return await Clinic(patient(), *resources).fields("result", "r")
+    return await FhirClinic(patient(), *resources).fields("result", "r")
 
 
 async def test_repeated_notes_on_values_are_retained() -> None:
@@ -64,7 +73,7 @@ async def test_note_on_the_report(values: list[dict], expected: str) -> None:
 async def test_note_on_a_contained_specimen_is_shown_only_to_its_patient(
     members: dict, is_shown: bool
 ) -> None:
-    clinic = Clinic(
+    clinic = FhirClinic(
         patient(), patient("newborn"), report(specimen=[ref("#u")], contained=[SPECIMEN | members])
     )
     fields = await clinic.fields("result", "r")
@@ -81,7 +90,7 @@ async def test_note_on_a_specimen_that_reports_can_share_is_never_shown(holder: 
         "identifier": [{"system": "urn:tube", "value": "7"}],
         "condition": [{"text": "Гемолиз"}],
     }
-    clinic = Clinic(
+    clinic = FhirClinic(
         patient(),
         tube | {"subject": ref("Patient/p")},
         observation(valueInteger=5, specimen=reference if holder == "observation" else None),
@@ -104,7 +113,7 @@ async def test_nothing_is_shown_of_an_order_an_encounter_or_a_device_but_its_nam
         "subject": ref("Patient/p"),
     }
     links = {"basedOn": [ref("ServiceRequest/x")], "encounter": ref("Encounter/x")}
-    clinic = Clinic(
+    clinic = FhirClinic(
         patient(),
         *({"resourceType": type_, "id": "x"} | shared for type_ in ("ServiceRequest", "Encounter")),
         {"resourceType": "Device", "id": "x", "modelNumber": "XN-1000", "note": NOTES},
@@ -147,7 +156,7 @@ async def test_label_on_a_note_withholds_the_result() -> None:
     on_specimen = report(specimen=[ref("Specimen/u")])
     on_report = report(extension=[{"url": REPORT_NOTE, "valueAnnotation": note}])
     for labeled in (on_specimen, on_report):
-        clinic = Clinic(patient(), SPECIMEN | {"note": [note]}, labeled)
+        clinic = FhirClinic(patient(), SPECIMEN | {"note": [note]}, labeled)
         doc = (await clinic.record("result", "r")).doc
         assert doc["extension"][0] == {"url": "urn:medmost:confidentiality", "valueCode": "R"}
 

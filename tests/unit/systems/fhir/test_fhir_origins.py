@@ -14,7 +14,7 @@ from medmost.features.setup.checks.connectivity import check
 from medmost.mapping.load import with_in_person_services
 from medmost.systems.fhir.terminology import SERVICES
 from support.memory.fhir import BASE, Resource
-from support.memory.fhir_clinic import FILE, MAPPINGS, Clinic, coded, observation, patient, ref, report
+from support.memory.fhir_clinic import FILE, MAPPINGS, FhirClinic, coded, observation, patient, ref, report
 
 pytestmark = pytest.mark.slow
 
@@ -42,13 +42,13 @@ def answer(**members) -> Resource:
     return report(conclusion="Обнаружены", **ORDERED | members)
 
 
-async def is_restricted(clinic: Clinic) -> bool:
+async def is_restricted(clinic: FhirClinic) -> bool:
     reading = RESULT.read(Side.EMIAS, (await clinic.record("result", "r")).doc or {})
     assert reading.problems == ()
     return reading.restricted
 
 
-def respond(clinic: Clinic, path: str, status: int) -> None:
+def respond(clinic: FhirClinic, path: str, status: int) -> None:
     clinic.server.before = lambda request: clinic.server.reject(status, "no") if path in request.url else None
 
 
@@ -85,7 +85,7 @@ ROUTES = {
 
 @pytest.mark.parametrize("route", ROUTES)
 async def test_label_and_code_reach_the_result(tmp_path: Path, route: str) -> None:
-    clinic = Clinic(patient(), *ROUTES[route]({}))
+    clinic = FhirClinic(patient(), *ROUTES[route]({}))
     async with clinic.synchronized(tmp_path):
         version = 0
         for mark in ({}, NOPAT, {}, LISTED):
@@ -95,7 +95,7 @@ async def test_label_and_code_reach_the_result(tmp_path: Path, route: str) -> No
 
 
 async def test_change_to_the_order_alone_is_a_new_version_of_the_result(tmp_path: Path) -> None:
-    clinic = Clinic(patient(), order(), answer())
+    clinic = FhirClinic(patient(), order(), answer())
     async with clinic.synchronized(tmp_path):
         versions = [(await clinic.record("result", "r")).version]
         clinic.put(order(**NOPAT))
@@ -107,7 +107,7 @@ async def test_change_to_the_order_alone_is_a_new_version_of_the_result(tmp_path
 
 
 async def test_standalone_value_follows_its_source(tmp_path: Path) -> None:
-    clinic = Clinic(patient(), value("source", **NOPAT), value(**DERIVED), value("other"))
+    clinic = FhirClinic(patient(), value("source", **NOPAT), value(**DERIVED), value("other"))
     clinic.server.now += timedelta(days=1)
     async with clinic.synchronized(tmp_path) as app:
         assert await app.states("result") == {"withheld": 2, "level": 1}
@@ -128,7 +128,7 @@ async def test_standalone_value_follows_its_source(tmp_path: Path) -> None:
 )
 async def test_other_links_change_nothing(based_on) -> None:
     ordinary = order("ordinary", meta={"security": [{"code": "N"}]}, reasonCode=[LISTED["code"]])
-    clinic = Clinic(patient(), order(**NOPAT), ordinary, answer(basedOn=None))
+    clinic = FhirClinic(patient(), order(**NOPAT), ordinary, answer(basedOn=None))
     expected = await clinic.fields("result", "r")
     clinic.put(answer(basedOn=based_on))
     first = await clinic.record("result", "r")
@@ -139,7 +139,7 @@ async def test_other_links_change_nothing(based_on) -> None:
 
 @pytest.mark.parametrize("status", [200, 400, 401, 403, 404, 405, 501])
 async def test_server_without_orders_delivers_and_check_warns(tmp_path: Path, status: int) -> None:
-    clinic = Clinic(patient(), order(), answer())
+    clinic = FhirClinic(patient(), order(), answer())
     if status != 200:
         respond(clinic, "/ServiceRequest", status)
     async with clinic.synchronized(tmp_path) as app:
@@ -159,7 +159,7 @@ async def test_server_without_orders_delivers_and_check_warns(tmp_path: Path, st
     ],
 )
 async def test_failure_is_not_taken_for_an_unrestricted_order(path: str, status: int) -> None:
-    clinic = Clinic(patient(), order(**NOPAT), answer())
+    clinic = FhirClinic(patient(), order(**NOPAT), answer())
     respond(clinic, path, status)
     with pytest.raises(MedmostError):
         await clinic.record("result", "r")
@@ -168,7 +168,7 @@ async def test_failure_is_not_taken_for_an_unrestricted_order(path: str, status:
 
 
 async def test_lost_permission_does_not_lift_a_restriction() -> None:
-    clinic = Clinic(patient(), order(**NOPAT), answer())
+    clinic = FhirClinic(patient(), order(**NOPAT), answer())
     assert await is_restricted(clinic)
     respond(clinic, "/ServiceRequest", 403)
     with pytest.raises(MedmostError):
@@ -176,13 +176,13 @@ async def test_lost_permission_does_not_lift_a_restriction() -> None:
 
 
 async def test_order_that_alone_is_denied_holds_its_result() -> None:
-    clinic = Clinic(patient(), answer())
+    clinic = FhirClinic(patient(), answer())
     respond(clinic, "/ServiceRequest/s", 403)
     assert await clinic.held_for("result", "r") == ["basedOn"]
 
 
 async def test_orders_are_read_in_batches() -> None:
-    clinic = Clinic(patient(), page_size=200)
+    clinic = FhirClinic(patient(), page_size=200)
     clinic.server.page_size = 200
     for number in range(100):
         clinic.put(order(f"s{number}"), answer(id=f"r{number}", basedOn=[ref(f"ServiceRequest/s{number}")]))
@@ -190,9 +190,9 @@ async def test_orders_are_read_in_batches() -> None:
     assert sum("ServiceRequest" in url for url in clinic.server.requested_urls) == 3
 
 
-def restarted(clinic: Clinic, *unavailable: str) -> Clinic:
+def restarted(clinic: FhirClinic, *unavailable: str) -> FhirClinic:
     """Return a new connection to the same resources and the same database."""
-    other = Clinic(file=replace(FILE, fhir=replace(FILE.fhir, unavailable=unavailable)))
+    other = FhirClinic(file=replace(FILE, fhir=replace(FILE.fhir, unavailable=unavailable)))
     other.server.records = clinic.server.records
     other.system.use_state(clinic.system._reader.state)
     return other
@@ -200,14 +200,14 @@ def restarted(clinic: Clinic, *unavailable: str) -> Clinic:
 
 @pytest.mark.parametrize(("status", "held_for"), [(403, ["basedOn"]), (500, ["basedOn"]), (400, [])])
 async def test_failed_search_for_an_identifier(status: int, held_for: list[str]) -> None:
-    clinic = Clinic(patient(), order(), answer(basedOn=[{"identifier": NUMBER}]))
+    clinic = FhirClinic(patient(), order(), answer(basedOn=[{"identifier": NUMBER}]))
     rejection = clinic.server.reject(status, "no")
     clinic.server.before = lambda request: rejection if b"identifier=" in (request.body or b"") else None
     assert await clinic.held_for("result", "r") == held_for
 
 
 async def test_status_401_that_does_not_repeat_hides_no_orders() -> None:
-    clinic = Clinic(patient(), order(**NOPAT), answer())
+    clinic = FhirClinic(patient(), order(**NOPAT), answer())
     rejections = iter([clinic.server.reject(401, "expired")])
     clinic.server.before = lambda request: (
         next(rejections, None) if "/ServiceRequest" in request.url else None
@@ -217,7 +217,7 @@ async def test_status_401_that_does_not_repeat_hides_no_orders() -> None:
 
 @pytest.mark.parametrize("status", [401, 403, 404])
 async def test_restart_does_not_forget_that_the_server_has_orders(tmp_path: Path, status: int) -> None:
-    clinic = Clinic(patient(), order(**NOPAT), answer())
+    clinic = FhirClinic(patient(), order(**NOPAT), answer())
     async with clinic.synchronized(tmp_path):
         later = restarted(clinic)
         respond(later, "/ServiceRequest", status)
@@ -229,7 +229,7 @@ async def test_restart_does_not_forget_that_the_server_has_orders(tmp_path: Path
 @pytest.mark.parametrize("route", ["order", "logical", "parent order"])
 async def test_result_stays_withheld_until_its_order_is_read_again(tmp_path: Path, route: str) -> None:
     restricted, *others = ROUTES[route](NOPAT)
-    clinic = Clinic(patient(), restricted, *others)
+    clinic = FhirClinic(patient(), restricted, *others)
     async with clinic.synchronized(tmp_path) as app:
         del clinic.server.records["ServiceRequest"][restricted["id"]]
         del clinic.server.versions["ServiceRequest", restricted["id"]]
@@ -243,7 +243,7 @@ async def test_result_stays_withheld_until_its_order_is_read_again(tmp_path: Pat
 
 
 async def test_result_that_an_earlier_release_withheld_stays_withheld(tmp_path: Path) -> None:
-    clinic = Clinic(patient(), order(**NOPAT), answer())
+    clinic = FhirClinic(patient(), order(**NOPAT), answer())
     async with clinic.synchronized(tmp_path) as app:
         await app.database.write(lambda tx: tx.execute("DELETE FROM membership"))
         later = restarted(clinic)
@@ -252,7 +252,7 @@ async def test_result_that_an_earlier_release_withheld_stays_withheld(tmp_path: 
 
 
 async def test_order_that_never_existed_does_not_prolong_a_restriction(tmp_path: Path) -> None:
-    clinic = Clinic(patient(), answer(**NOPAT))
+    clinic = FhirClinic(patient(), answer(**NOPAT))
     async with clinic.synchronized(tmp_path) as app:
         assert await is_restricted(clinic)
         clinic.put(answer())
@@ -264,7 +264,7 @@ async def test_order_that_never_existed_does_not_prolong_a_restriction(tmp_path:
     ("route", "mark"), [("order", NOPAT), ("order", LISTED), ("logical", NOPAT), ("parent order", NOPAT)]
 )
 async def test_deleted_order_keeps_its_result_withheld(tmp_path: Path, route: str, mark: Resource) -> None:
-    clinic = Clinic(patient())
+    clinic = FhirClinic(patient())
     async with clinic.synchronized(tmp_path) as app:
         app.context.mappings["result"] = RESULT
         clinic.put(*ROUTES[route](mark))
@@ -288,7 +288,7 @@ async def test_deleted_ordinary_order_prolongs_no_restriction(
     result = answer(basedOn=[link, ref("ServiceRequest/other")])
     other = order("other", identifier=[])
     labeled = result if cause == "own label" else other
-    clinic = Clinic(patient(), order(**NOPAT), other, result)
+    clinic = FhirClinic(patient(), order(**NOPAT), other, result)
     async with clinic.synchronized(tmp_path) as app:
         clinic.put(order(), result, labeled | NOPAT)
         await app.synchronize()
@@ -304,7 +304,7 @@ async def test_deleted_ordinary_order_prolongs_no_restriction(
 @pytest.mark.parametrize("by_order", [True, False])
 async def test_order_that_is_deleted_during_an_upgrade(tmp_path: Path, by_order: bool) -> None:
     resources = [order(**NOPAT), answer()] if by_order else [order(), answer(**NOPAT)]
-    clinic = Clinic(patient(), *resources)
+    clinic = FhirClinic(patient(), *resources)
     async with clinic.synchronized(tmp_path) as app:
         await app.database.write(lambda tx: tx.execute("DELETE FROM membership"))
         clinic.server.remove("ServiceRequest", "s")

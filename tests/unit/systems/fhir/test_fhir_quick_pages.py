@@ -7,7 +7,7 @@ from datetime import timedelta
 import pytest
 
 from medmost.systems.http.limits import request_purpose
-from support.memory.fhir_clinic import Clinic, coverage, observation, patient, ref, report
+from support.memory.fhir_clinic import FhirClinic, coverage, observation, patient, ref, report
 
 COUNT = 30
 
@@ -22,7 +22,7 @@ COUNT = 30
     ],
 )
 async def test_changed_parts_lead_to_their_records(kind, purpose, history_has_versions, is_complete):
-    clinic = Clinic(patient())
+    clinic = FhirClinic(patient())
     clinic.server.lists_updates = history_has_versions
     clinic.server.page_size = 5
     for number in range(COUNT):

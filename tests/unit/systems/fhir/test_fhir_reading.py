@@ -15,7 +15,7 @@ from support.memory.fhir_clinic import (
     DOCTOR,
     OTHER_POLICY,
     POLICY,
-    Clinic,
+    FhirClinic,
     appointment,
     coded,
     coverage,
@@ -100,7 +100,7 @@ async def test_mutated_report_is_correct_or_held(seed: int) -> None:
             contained=[measured] if form == "contained" else None,
             **(MODIFIER if modified == "report" else {}),
         )
-        clinic = Clinic(patient(), measured, panel, resource)
+        clinic = FhirClinic(patient(), measured, panel, resource)
         case = (resource, measured)
         if status == "entered-in-error":
             assert (await clinic.record("result", "r")).gone, case
@@ -145,7 +145,7 @@ async def test_mutated_immunization_is_correct_withdrawn_or_held() -> None:
         date = rng.choice([*dates])
         extra = rng.choice([*modifiers, {"isSubpotent": True}, *[{"isSubpotent": False}] * 4])
         holder = ref(rng.choice(REFERENCE_FORMS).format("Patient/p"))
-        clinic = Clinic(
+        clinic = FhirClinic(
             patient(), immunization(status=status, occurrenceDateTime=date, patient=holder, **extra)
         )
         if status in ("not-done", "entered-in-error") or extra.get("isSubpotent") is True:
@@ -189,7 +189,7 @@ async def test_mutated_immunization_is_correct_withdrawn_or_held() -> None:
 async def test_finding_reaches_the_row_or_the_conclusion(
     members: Resource, row: Resource, remark: str | None
 ) -> None:
-    clinic = Clinic(patient(), observation(**FIVE | members), report("Observation/o"))
+    clinic = FhirClinic(patient(), observation(**FIVE | members), report("Observation/o"))
     fields = await clinic.fields("result", "r")
     assert row.items() <= fields["observations"][0].items()
     assert remark in fields["conclusion"] if remark else fields["conclusion"] is None
@@ -209,12 +209,12 @@ async def test_finding_reaches_the_row_or_the_conclusion(
 )
 async def test_suspect_observation_holds_its_report(members: Resource, path: str) -> None:
     other = patient("other", identifier=[policy(OTHER_POLICY)])
-    clinic = Clinic(patient(), other, observation(**FIVE | members), report("Observation/o"))
+    clinic = FhirClinic(patient(), other, observation(**FIVE | members), report("Observation/o"))
     assert await clinic.held_for("result", "r") == [path]
 
 
 async def test_rows_with_same_name_keep_their_context() -> None:
-    clinic = Clinic(
+    clinic = FhirClinic(
         patient(),
         observation(
             "blood", code={"text": "Кровь"}, hasMember=[ref("Observation/a"), ref("Observation/blood")]
@@ -232,7 +232,7 @@ async def test_rows_with_same_name_keep_their_context() -> None:
 
 
 async def test_versioned_reference_reads_that_version_unless_it_was_corrected() -> None:
-    clinic = Clinic(
+    clinic = FhirClinic(
         patient(), observation(**FIVE), observation(valueInteger=6), report("Observation/o/_history/1")
     )
     assert (await clinic.fields("result", "r"))["observations"][0]["value"] == "5"
@@ -278,7 +278,7 @@ async def test_versioned_reference_reads_that_version_unless_it_was_corrected() 
 )
 async def test_report_members(members: Resource, expected: Any) -> None:
     card = {"system": "urn:card", "value": OTHER_POLICY}
-    clinic = Clinic(patient(identifier=[policy(), card]), report(**members))
+    clinic = FhirClinic(patient(identifier=[policy(), card]), report(**members))
     if isinstance(expected, str):
         assert await clinic.held_for("result", "r") == [expected]
     else:
@@ -290,7 +290,7 @@ async def test_combination_vaccine_counts_for_every_disease() -> None:
         {"targetDisease": [{"text": "Корь"}, {"text": "Паротит"}], "doseNumberPositiveInt": 1},
         {"targetDisease": [{"coding": [{"code": "1", "display": "Краснуха"}]}], "doseNumberPositiveInt": 1},
     ]
-    clinic = Clinic(patient(), immunization(protocolApplied=protocols))
+    clinic = FhirClinic(patient(), immunization(protocolApplied=protocols))
     assert (await clinic.fields("vaccination", "i"))["infection"] == "Корь, Паротит, Краснуха"
     clinic.put(immunization(protocolApplied=[protocols[0], protocols[1] | {"doseNumberPositiveInt": 2}]))
     assert (await clinic.fields("vaccination", "i"))["dose"] == "1 (Корь, Паротит); 2 (Краснуха)"
@@ -371,7 +371,7 @@ N3_POLICY = {"system": "urn:oid:1.2.643.2.69.1.1.1.6.228", "value": POLICY}
     ],
 )
 async def test_patient_members(members: Resource, expected: Any) -> None:
-    clinic = Clinic(patient(**members), report())
+    clinic = FhirClinic(patient(**members), report())
     if isinstance(expected, str):
         assert await clinic.held_for("policy", "p") == [expected]
     else:
@@ -380,7 +380,7 @@ async def test_patient_members(members: Resource, expected: Any) -> None:
 
 
 async def test_policy_in_a_coverage_identifies_the_patient() -> None:
-    clinic = Clinic(
+    clinic = FhirClinic(
         patient(identifier=None),
         coverage("mistake", status="entered-in-error", identifier=[policy(OTHER_POLICY)]),
         coverage(payor=[{"display": "СМО"}], period={"start": "2020-01-02"}),
@@ -401,7 +401,7 @@ async def test_directory_is_read_through_its_references() -> None:
     address = {"line": ["ул. Мира, 1"], "city": "Москва", "postalCode": "101000"}
     role = {"resourceType": "PractitionerRole", "id": "role", "practitioner": ref("Practitioner/doctor")}
     horizon = {"start": "2030-03-03T21:00:00Z", "end": "2030-04"}
-    clinic = Clinic(
+    clinic = FhirClinic(
         organization | {"address": [{"use": "old", "text": "снесено"}, address]},
         *others,
         role | {"organization": ref("Organization/clinic")},

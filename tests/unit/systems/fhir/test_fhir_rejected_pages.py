@@ -6,7 +6,7 @@ import pytest
 
 from medmost.domain.errors import MedmostError
 from support.memory.fhir_clinic import (
-    Clinic,
+    FhirClinic,
     appointment,
     coverage,
     directory,
@@ -20,7 +20,7 @@ IDS = [f"i{n}" for n in range(30)]
 
 
 def clinic_that_rejects(ids, status, tick=0):
-    clinic = Clinic(patient(), per_minute=6_000_000, page_size=10)
+    clinic = FhirClinic(patient(), per_minute=6_000_000, page_size=10)
     clinic.server.tick = timedelta(seconds=tick)
     clinic.server.page_size = 8
     clinic.put(*(immunization(id=id_) for id_ in IDS))
@@ -67,7 +67,7 @@ async def test_change_between_two_ranges_loses_no_resource():
     ("kind", "type_"), [("policy", "Patient"), ("policy", "Coverage"), ("visit", "Appointment")]
 )
 async def test_rejected_lists_of_other_types(kind, type_):
-    clinic = Clinic(patient(), coverage(), *directory(), slot(), per_minute=6_000_000)
+    clinic = FhirClinic(patient(), coverage(), *directory(), slot(), per_minute=6_000_000)
     pages = [page async for page in clinic.system.changes(kind, None)]
     for id_ in IDS[:3]:
         clinic.put(patient(id_), coverage(id_, beneficiary=ref(f"Patient/{id_}")), appointment(id=id_))

@@ -14,7 +14,7 @@ from medmost.systems.contract import Cursor, no_records, reading
 from support.memory.fhir_clinic import (
     BOOKING,
     MAPPINGS,
-    Clinic,
+    FhirClinic,
     appointment,
     directory,
     observation,
@@ -28,7 +28,7 @@ from support.memory.fhir_offices import offices, place, schedule, slot_of
 pytestmark = pytest.mark.slow
 
 
-async def poll(clinic: Clinic, cursor: Cursor | None) -> tuple[Cursor | None, list[str], int]:
+async def poll(clinic: FhirClinic, cursor: Cursor | None) -> tuple[Cursor | None, list[str], int]:
     """Run a cycle, and return its cursor, the IDs of its records and the number of requests."""
     clinic.server.requested_urls.clear()
     with reading(known=no_records):
@@ -41,7 +41,7 @@ async def poll(clinic: Clinic, cursor: Cursor | None) -> tuple[Cursor | None, li
 async def test_requests_per_new_and_unchanged_report(count: int, monkeypatch: pytest.MonkeyPatch) -> None:
     # The server's clock advances only on writes. During a slow cycle, it would appear to have been set back.
     monkeypatch.setattr(MachineClock, "monotonic", lambda _: 0.0)
-    clinic = Clinic(patient(), overlap=1800.0, page_size=200)
+    clinic = FhirClinic(patient(), overlap=1800.0, page_size=200)
     server = clinic.server
     server.tick = timedelta(milliseconds=10)
     server.page_size = 200
@@ -62,7 +62,7 @@ async def test_requests_per_new_and_unchanged_report(count: int, monkeypatch: py
 
 
 async def test_shared_observations_and_rewound_cursors_are_not_skipped() -> None:
-    clinic = Clinic(patient(), overlap=1800.0)
+    clinic = FhirClinic(patient(), overlap=1800.0)
     start, __, __ = await poll(clinic, None)
     clinic.put(observation(valueInteger=1), report("Observation/o", id="old"))
     cursor, __, __ = await poll(clinic, start)
@@ -73,7 +73,7 @@ async def test_shared_observations_and_rewound_cursors_are_not_skipped() -> None
 
 @pytest.mark.parametrize("count", [30, 300])
 async def test_booking_downloads_nothing_about_other_patients(count: int) -> None:
-    clinic = Clinic(*directory(), patient(), slot())
+    clinic = FhirClinic(*directory(), patient(), slot())
     for id_ in (f"other{number}" for number in range(count)):
         links = {"slot": [ref(f"Slot/{id_}")], "participant": [{"actor": ref(f"Patient/{id_}")}]}
         clinic.put(patient(id_, identifier=None), appointment(id=id_, **links))
@@ -91,7 +91,7 @@ async def test_cost_of_a_booking_does_not_grow_with_past_schedules(
     seen: list[str] = []
     by_members = memberships.by_members
     monkeypatch.setattr(memberships, "by_members", lambda tx, keys: seen.extend(keys) or by_members(tx, keys))
-    clinic = Clinic(*offices(), slot_of(1, "09:00"), slot_of(1, "09:15"), slot_of(1, "09:30"))
+    clinic = FhirClinic(*offices(), slot_of(1, "09:00"), slot_of(1, "09:15"), slot_of(1, "09:30"))
     clinic.server.page_size = 200
     key_counts = []
     async with clinic.synchronized(tmp_path) as app:

@@ -16,7 +16,7 @@ from support.memory.fhir_clinic import (
     FOLDERS,
     MAPPINGS,
     POLICY,
-    Clinic,
+    FhirClinic,
     appointment,
     directory,
     patient,
@@ -32,7 +32,7 @@ AT_PORTAL = MAPPINGS["visit"].write(Side.GOSUSLUGI, BOOKING, None)
 MEETING = appointment(participant=[participant("Patient/p", required="information-only")])
 
 
-def label(clinic: Clinic, code: str) -> None:
+def label(clinic: FhirClinic, code: str) -> None:
     (stored,) = clinic.server.records["Appointment"].values()
     clinic.put(stored | {"meta": {"security": [{"code": code}]}})
 
@@ -43,7 +43,7 @@ def shown(app: MemoryEnv) -> list[str]:
 
 @pytest.mark.parametrize("code", ["R", "V", "NOPAT"])
 async def test_labeled_visit_is_never_sent(tmp_path: Path, code: str) -> None:
-    clinic = Clinic(*directory(), patient(), slot(status="busy"), appointment())
+    clinic = FhirClinic(*directory(), patient(), slot(status="busy"), appointment())
     label(clinic, code)
     async with clinic.synchronized(tmp_path) as app:
         assert (app.gosuslugi.written("visit"), await app.states("visit")) == ([], {"withheld": 1})
@@ -53,7 +53,7 @@ async def test_labeled_visit_is_never_sent(tmp_path: Path, code: str) -> None:
 @pytest.mark.parametrize("restarts", [False, True])
 async def test_copy_follows_the_label(tmp_path: Path, booked_by: str, restarts: bool) -> None:
     visit = [slot(status="busy"), appointment()] if booked_by == "clinic" else [slot()]
-    clinic = Clinic(*directory(), patient(), *visit)
+    clinic = FhirClinic(*directory(), patient(), *visit)
     async with clinic.synchronized(tmp_path) as app:
         if booked_by == "citizen":
             app.gosuslugi.put("visit", AT_PORTAL)
@@ -73,7 +73,7 @@ async def test_copy_follows_the_label(tmp_path: Path, booked_by: str, restarts: 
             await unlabel_and_repeat(clinic, app)
 
 
-async def unlabel_and_repeat(clinic: Clinic, app: MemoryEnv) -> None:
+async def unlabel_and_repeat(clinic: FhirClinic, app: MemoryEnv) -> None:
     for code, expected in (("V", []), ("N", ["Записан"]), ("R", []), ("N", ["Записан"])):
         label(clinic, code)
         await app.synchronize()
@@ -83,7 +83,7 @@ async def unlabel_and_repeat(clinic: Clinic, app: MemoryEnv) -> None:
 
 
 async def test_visit_that_both_systems_had_is_withdrawn(tmp_path: Path) -> None:
-    clinic = Clinic(*directory(), patient(), slot(status="busy"))
+    clinic = FhirClinic(*directory(), patient(), slot(status="busy"))
     async with clinic.synchronized(tmp_path) as app:
         clinic.put(appointment(serviceType=[{"text": "Консилиум"}]))
         label(clinic, "NOPAT")
@@ -95,7 +95,7 @@ async def test_visit_that_both_systems_had_is_withdrawn(tmp_path: Path) -> None:
 
 
 async def test_write_keeps_the_label() -> None:
-    clinic = Clinic(*directory(), patient(), slot(status="busy"), appointment())
+    clinic = FhirClinic(*directory(), patient(), slot(status="busy"), appointment())
     label(clinic, "N")
     written = await clinic.update("visit", "a", status="cancelled")
     assert not written.keys() & {"extension", "medmost"}
@@ -121,7 +121,7 @@ async def test_visit_of_the_built_in_mapping_follows_its_confidentiality_code(tm
 
 
 async def test_doctors_meeting_is_shown_only_once_the_patient_is_invited(tmp_path: Path) -> None:
-    clinic = Clinic(*directory(), patient(), slot(status="busy"), MEETING)
+    clinic = FhirClinic(*directory(), patient(), slot(status="busy"), MEETING)
     async with clinic.synchronized(tmp_path) as app:
         assert (app.gosuslugi.written("visit"), await app.states("visit")) == ([], {"withheld": 1})
         clinic.put(appointment(participant=[participant("Patient/p", required="optional")]))
@@ -131,7 +131,7 @@ async def test_doctors_meeting_is_shown_only_once_the_patient_is_invited(tmp_pat
 
 @pytest.mark.parametrize("action", ["none", "cancel", "comment", "delete"])
 async def test_earlier_copy_of_a_meeting_is_withdrawn(tmp_path: Path, action: str) -> None:
-    clinic = Clinic(*directory(), patient(), slot(status="busy"))
+    clinic = FhirClinic(*directory(), patient(), slot(status="busy"))
     async with clinic.synchronized(tmp_path) as app:
         with pytest.MonkeyPatch.context() as patch:
             patch.setattr("medmost.systems.fhir.normalize.directory.excludes_patient", lambda _: False)
@@ -150,6 +150,6 @@ async def test_earlier_copy_of_a_meeting_is_withdrawn(tmp_path: Path, action: st
 
 async def test_visit_with_an_informed_relative_is_no_doctors_meeting() -> None:
     people = [participant("Patient/p"), participant("Patient/mother", required="information-only")]
-    clinic = Clinic(*directory(), patient(), slot(status="busy"), appointment(participant=people))
+    clinic = FhirClinic(*directory(), patient(), slot(status="busy"), appointment(participant=people))
     record = await clinic.system.read("visit", "a")
     assert not MAPPINGS["visit"].read(Side.EMIAS, record.doc).restricted

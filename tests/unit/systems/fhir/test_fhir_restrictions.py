@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from support.memory.fhir import Resource
-from support.memory.fhir_clinic import Clinic, immunization, observation, patient, ref, report
+from support.memory.fhir_clinic import FhirClinic, immunization, observation, patient, ref, report
 
 pytestmark = pytest.mark.slow
 
@@ -30,7 +30,7 @@ def labeled(code: str, system: str = "") -> Resource:
 async def test_copy_follows_the_label(tmp_path: Path, kind: str, restricted: Resource) -> None:
     panel = observation("panel", hasMember=[ref("Observation/o")])
     unrestricted = observation(valueInteger=5), report("Observation/panel", meta=labeled("N")), immunization()
-    clinic = Clinic(patient(), panel, *unrestricted, restricted)
+    clinic = FhirClinic(patient(), panel, *unrestricted, restricted)
     async with clinic.synchronized(tmp_path) as app:
         assert (app.gosuslugi.written(kind), await app.states(kind)) == ([], {"withheld": 1})
         clinic.put(*unrestricted)
@@ -43,5 +43,5 @@ async def test_copy_follows_the_label(tmp_path: Path, kind: str, restricted: Res
 
 async def test_unknown_confidentiality_level_holds_the_record() -> None:
     meta = labeled("X", "http://terminology.hl7.org/CodeSystem/v3-Confidentiality")
-    clinic = Clinic(patient(), report(conclusion="Норма", meta=meta))
+    clinic = FhirClinic(patient(), report(conclusion="Норма", meta=meta))
     assert await clinic.held_for("result", "r") == ["access_label"]

@@ -35,7 +35,7 @@ from support.documents.clinic import (
 )
 from support.documents.fhir_laboratory import BLOOD, hemoglobin, laboratory, signed_report
 from support.fakes.remd import Register
-from support.memory.fhir_clinic import FILE, MAPPINGS, Clinic, coded, observation, ref
+from support.memory.fhir_clinic import FILE, MAPPINGS, FhirClinic, coded, observation, ref
 from support.memory.fhir_upgrade import AUDIT, read_with_shared_notes, verify
 from support.memory.results import differences, withdraw_consent
 
@@ -48,7 +48,7 @@ HIV = observation("hiv", code={"text": "Антитела к ВИЧ 1/2"}, valueS
 HIV_SERVICE = coded("A26.06.049.001", "urn:oid:1.2.643.5.1.13.13.11.1070") | {"text": "Скрининг"}
 
 
-def clinic_with(*names: str) -> Clinic:
+def clinic_with(*names: str) -> FhirClinic:
     """Return a clinic with the ordinary result `r`, and these results."""
     results = {
         "panel": signed_report("Observation/o", "Observation/hiv"),
@@ -64,7 +64,7 @@ def clinic_with(*names: str) -> Clinic:
 
 
 @asynccontextmanager
-async def released(clinic: Clinic, folder, register: Register | None = None):
+async def released(clinic: FhirClinic, folder, register: Register | None = None):
     """Yield a medmost that reads as 0.10.0 did, and a function that upgrades it and returns the review."""
 
     async def prepare(app) -> None:
@@ -90,7 +90,7 @@ async def released(clinic: Clinic, folder, register: Register | None = None):
             yield app, upgrade
 
 
-def review_of(clinic: Clinic, app) -> ResultReview:
+def review_of(clinic: FhirClinic, app) -> ResultReview:
     poller = app.engine.pollers[Side.EMIAS]
     return ResultReview(poller, Verification(poller, FILE, clinic.system._settings, AUDIT))
 

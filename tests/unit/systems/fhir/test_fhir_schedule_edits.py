@@ -18,7 +18,7 @@ from medmost.systems.fhir.removed_slots import LATEST_SCHEDULES
 from medmost.systems.http.repeats import without_repeats
 from medmost.systems.http.transport import HttpResponse, NoResponse
 from support.memory.app import MemoryEnv
-from support.memory.fhir_clinic import BOOKING, MAPPINGS, Clinic, ref
+from support.memory.fhir_clinic import BOOKING, MAPPINGS, FhirClinic, ref
 from support.memory.fhir_offices import (
     DOCTORS,
     at,
@@ -44,7 +44,7 @@ def new_slot(clock: str, status: str = "free") -> dict:
     return slot | {"id": f"new-{slot['id']}", "schedule": ref("Schedule/new")}
 
 
-def enter_again(clinic: Clinic, *slots: dict) -> None:
+def enter_again(clinic: FhirClinic, *slots: dict) -> None:
     for id_ in list(clinic.server.records["Slot"]):
         clinic.server.remove("Slot", id_)
     clinic.server.remove("Schedule", "s1")
@@ -55,7 +55,7 @@ def shown_slots(app: MemoryEnv) -> list[str]:
     return [app.gosuslugi.doc("slot", id_)["Состояние"] for id_ in app.gosuslugi.refs("slot")]
 
 
-async def assert_taken(clinic: Clinic, clock: str, **fields) -> None:
+async def assert_taken(clinic: FhirClinic, clock: str, **fields) -> None:
     with pytest.raises(Refused) as caught:
         await clinic.create("visit", BOOKING | place(1, clock) | fields)
     assert (caught.value.means, clinic.server.written) == ("slot_taken", [])
@@ -63,7 +63,7 @@ async def assert_taken(clinic: Clinic, clock: str, **fields) -> None:
 
 async def test_new_ids_take_over_the_copies_without_a_safety_stop(tmp_path: Path) -> None:
     clocks = [f"{hour:02}:{minute:02}" for hour in range(7, 22) for minute in (0, 15, 30, 45)]
-    clinic = Clinic(*offices(), *(slot_of(1, clock) for clock in clocks))
+    clinic = FhirClinic(*offices(), *(slot_of(1, clock) for clock in clocks))
     async with clinic.synchronized(tmp_path) as app:
         assert app.context.limits.deletes.of(2 * len(clocks)) < len(clocks)
         clinic.sent.clear()
@@ -75,7 +75,7 @@ async def test_new_ids_take_over_the_copies_without_a_safety_stop(tmp_path: Path
 
 
 async def test_slot_without_a_copy_is_replaced_twice(tmp_path: Path) -> None:
-    clinic = Clinic(*offices())
+    clinic = FhirClinic(*offices())
     async with clinic.synchronized(tmp_path) as app:
         clinic.put(*(slot_of(1, "09:00") | {"id": id_} for id_ in "abc"))
         await app.engine.poll_once()
@@ -88,7 +88,7 @@ async def test_slot_without_a_copy_is_replaced_twice(tmp_path: Path) -> None:
 @pytest.mark.parametrize(("participants", "is_deleted"), [([DOCTOR], True), ([DOCTOR], False), ([], False)])
 async def test_visit_keeps_the_time_of_its_removed_slot(participants: list[dict], is_deleted: bool) -> None:
     *slots, earlier = visit(*participants)
-    clinic = Clinic(*offices(), *slots, earlier)
+    clinic = FhirClinic(*offices(), *slots, earlier)
     enter_again(clinic, *map(new_slot, ("08:45", "08:50", "09:00", "09:10", "09:15")), slot_of(2, "09:00"))
     if not is_deleted:
         clinic.put(schedule(1), slot_of(1, "09:00", "entered-in-error"))
@@ -103,7 +103,7 @@ async def test_visit_keeps_the_time_of_its_removed_slot(participants: list[dict]
 
 
 async def test_earlier_booking_moves_within_the_new_schedule() -> None:
-    clinic = Clinic(*offices(), slot_of(1, "09:00"))
+    clinic = FhirClinic(*offices(), slot_of(1, "09:00"))
     created = await clinic.create("visit", BOOKING | place(1, "09:00"))
     enter_again(clinic, new_slot("09:10"))
     with pytest.raises(Refused, check=lambda error: (error.said, error.means) == ("slot-misfit", None)):
@@ -114,7 +114,7 @@ async def test_earlier_booking_moves_within_the_new_schedule() -> None:
 
 @pytest.mark.parametrize("is_upgraded", [False, True])
 async def test_schedule_that_has_lost_all_slots_accepts_no_booking(tmp_path: Path, is_upgraded: bool) -> None:
-    clinic = Clinic(*offices(), slot_of(1, "09:00"))
+    clinic = FhirClinic(*offices(), slot_of(1, "09:00"))
     async with clinic.synchronized(tmp_path) as app:
         if is_upgraded:
             clinic.put(slot_of(3, "09:00"))
@@ -134,7 +134,7 @@ async def test_schedule_that_has_lost_all_slots_accepts_no_booking(tmp_path: Pat
 
 
 async def test_slot_that_is_deleted_during_its_reservation_is_taken() -> None:
-    clinic = Clinic(*offices(), slot_of(1, "09:00"), slot_of(1, "09:15"))
+    clinic = FhirClinic(*offices(), slot_of(1, "09:00"), slot_of(1, "09:15"))
 
     def delete_first(request) -> None:
         if request.method == "PUT" and "s1-0900" in clinic.server.records["Slot"]:
@@ -145,7 +145,7 @@ async def test_slot_that_is_deleted_during_its_reservation_is_taken() -> None:
 
 
 async def test_past_visit_needs_no_slot() -> None:
-    clinic = Clinic(*offices(), slot_of(1, "09:00"))
+    clinic = FhirClinic(*offices(), slot_of(1, "09:00"))
     past = at("09:00").replace("2030", "2020")
     await clinic.create("visit", BOOKING | place(1, "09:00") | {"starts_at": past, "ends_at": past})
     assert [resource["start"] for resource in clinic.server.written] == [past]
@@ -153,7 +153,7 @@ async def test_past_visit_needs_no_slot() -> None:
 
 @pytest.mark.parametrize("status", [400, 501])
 async def test_server_that_rejects_the_search_for_visits_accepts_bookings(status: int) -> None:
-    clinic = Clinic(*offices(), slot_of(1, "09:00"))
+    clinic = FhirClinic(*offices(), slot_of(1, "09:00"))
     clinic.server.before = lambda r: clinic.server.reject(status, "no") if "date=lt" in r.url else None
     await clinic.create("visit", BOOKING | place(1, "09:00"))
     assert clinic.server.written[-1]["slot"] == [ref("Slot/s1-0900")]
@@ -164,7 +164,7 @@ async def test_server_that_rejects_the_search_for_visits_accepts_bookings(status
 async def test_visit_keeps_its_time_if_the_server_rejects_searches(
     tmp_path: Path, participants: list[dict], rejected: str
 ) -> None:
-    clinic = Clinic(*offices(), *visit(*participants), slot_of(1, "09:15"))
+    clinic = FhirClinic(*offices(), *visit(*participants), slot_of(1, "09:15"))
     async with clinic.synchronized(tmp_path) as app:
         enter_again(clinic, new_slot("09:00"), new_slot("09:15"))
         await app.synchronize()
@@ -184,7 +184,7 @@ async def test_visit_that_no_search_finds_keeps_its_time_until_it_is_canceled(
     tmp_path: Path, actor: dict
 ) -> None:
     *slots, earlier = visit(actor)
-    clinic = Clinic(*offices(), *slots, earlier)
+    clinic = FhirClinic(*offices(), *slots, earlier)
     async with clinic.synchronized(tmp_path) as app:
         await app.database.write(lambda tx: tx.execute("DELETE FROM membership"))  # as after an upgrade
         for kind in ("schedule", "slot", "visit"):
@@ -198,7 +198,7 @@ async def test_visit_that_no_search_finds_keeps_its_time_until_it_is_canceled(
 async def test_visit_that_names_no_slot_keeps_its_time_only_after_an_edit(tmp_path: Path) -> None:
     *slots, earlier = visit(DOCTOR, slot=[])
     colleagues = visit(COLLEAGUE, slot=[], id="b")[-1]
-    clinic = Clinic(*offices(), *slots, earlier, colleagues, slot_of(2, "09:00"))
+    clinic = FhirClinic(*offices(), *slots, earlier, colleagues, slot_of(2, "09:00"))
     async with clinic.synchronized(tmp_path):
         clinic.server.remove("Slot", "s1-0900")
         clinic.put(slot_of(1, "09:00") | {"id": "new"}, slot_of(1, "09:15"))
@@ -209,7 +209,7 @@ async def test_visit_that_names_no_slot_keeps_its_time_only_after_an_edit(tmp_pa
 
 @pytest.mark.parametrize("is_deleted", [False, True])
 async def test_substitute_inherits_the_visits_of_the_schedule(tmp_path: Path, is_deleted: bool) -> None:
-    clinic = Clinic(*offices(), *visit(DOCTOR))
+    clinic = FhirClinic(*offices(), *visit(DOCTOR))
     substitute = {"doctor_snils": DOCTORS[2]}
     async with clinic.synchronized(tmp_path) as app:
         clinic.put(schedule(1, "Practitioner/d2", "Location/r1"), slot_of(1, "09:00", "entered-in-error"))
@@ -222,7 +222,7 @@ async def test_substitute_inherits_the_visits_of_the_schedule(tmp_path: Path, is
 
 
 async def test_visit_that_was_handed_over_frees_its_recorded_slot(tmp_path: Path) -> None:
-    clinic = Clinic(*offices(), *visit(COLLEAGUE))
+    clinic = FhirClinic(*offices(), *visit(COLLEAGUE))
     async with clinic.synchronized(tmp_path):
         enter_again(clinic, new_slot("09:00"))
         await clinic.create("visit", BOOKING | place(1, "09:00"))
@@ -232,7 +232,7 @@ async def test_visit_that_was_handed_over_frees_its_recorded_slot(tmp_path: Path
 async def test_new_schedule_takes_the_identifier_of_one_that_remains(
     tmp_path: Path, is_read_between: bool
 ) -> None:
-    clinic = Clinic(*offices(), *visit(DOCTOR))
+    clinic = FhirClinic(*offices(), *visit(DOCTOR))
     named = {"identifier": [{"system": "urn:medmost:schedule", "value": "therapy"}]}
     clinic.put(schedule(1) | named)
     async with clinic.synchronized(tmp_path) as app:
@@ -244,7 +244,7 @@ async def test_new_schedule_takes_the_identifier_of_one_that_remains(
         assert (await app.states("schedule"), shown_slots(app)) == ({"level": 4}, ["Свободно"])
 
 
-def fail_search_for_visits(clinic: Clinic, *failures: HttpResponse | NoResponse) -> list:
+def fail_search_for_visits(clinic: FhirClinic, *failures: HttpResponse | NoResponse) -> list:
     """Fail the next searches for a doctor's visits, and return the list of the failures that remain."""
     remaining = list(failures)
 
@@ -263,7 +263,7 @@ def fail_search_for_visits(clinic: Clinic, *failures: HttpResponse | NoResponse)
     [(500, {}, 3), (503, {"Retry-After": "30"}, 1), (504, {}, 1), (429, {}, 1), (200, {}, 1)],
 )
 async def test_booking_waits_while_the_search_for_visits_fails(status, headers, attempts) -> None:
-    clinic = Clinic(*offices(), slot_of(1, "09:00"))
+    clinic = FhirClinic(*offices(), slot_of(1, "09:00"))
     remaining = fail_search_for_visits(clinic, *[clinic.server.respond(status, {}, headers)] * 10)
     with without_repeats(), pytest.raises(Transient):
         await clinic.create("visit", BOOKING | place(1, "09:00"))
@@ -274,7 +274,7 @@ async def test_booking_waits_while_the_search_for_visits_fails(status, headers, 
 async def test_repeated_search_is_one_failure_for_the_circuit_breaker(monkeypatch, status: int) -> None:
     results = []
     monkeypatch.setattr(Breaker, "record", lambda _breaker, ok, _now: results.append(ok))
-    clinic = Clinic(*offices(), slot_of(1, "09:00"))
+    clinic = FhirClinic(*offices(), slot_of(1, "09:00"))
     remaining = fail_search_for_visits(clinic, *[clinic.server.reject(status, "no")] * 3)
     with without_repeats(), pytest.raises(Transient):
         await clinic.create("visit", BOOKING | place(1, "09:00"))
@@ -282,7 +282,7 @@ async def test_repeated_search_is_one_failure_for_the_circuit_breaker(monkeypatc
 
 
 async def test_booking_outlasts_brief_failures_of_the_search_for_visits() -> None:
-    clinic = Clinic(*offices(), slot_of(1, "09:00"))
+    clinic = FhirClinic(*offices(), slot_of(1, "09:00"))
     failures = (NoResponse("connection reset", arrived=True), clinic.server.reject(503, "no"))
     remaining = fail_search_for_visits(clinic, *failures)
     with without_repeats():
@@ -303,13 +303,13 @@ async def test_booking_outlasts_brief_failures_of_the_search_for_visits() -> Non
 async def test_doctor_is_recognized_in_any_role(in_schedule: str, in_visit: str) -> None:
     vacant = {"resourceType": "PractitionerRole", "id": "vacant"}
     roles = [vacant | {"id": id_, "practitioner": ref("Practitioner/d1")} for id_ in "ab"]
-    clinic = Clinic(*offices(), vacant, *roles, *visit(participant(in_visit)))
+    clinic = FhirClinic(*offices(), vacant, *roles, *visit(participant(in_visit)))
     enter_again(clinic, new_slot("09:00"), NEW_SCHEDULE | {"actor": [ref(in_schedule)]})
     await assert_taken(clinic, "09:00", doctor_snils=None)
 
 
 async def test_visit_that_names_only_its_deleted_slot_is_unchanged_and_keeps_its_time(tmp_path: Path) -> None:
-    clinic = Clinic(*offices(), *visit())
+    clinic = FhirClinic(*offices(), *visit())
     async with clinic.synchronized(tmp_path) as app:
         (before,) = shown_visits(app)
         enter_again(clinic, new_slot("09:10"), new_slot("09:15"), slot_of(2, "09:00"))
@@ -324,7 +324,7 @@ async def test_visit_that_names_only_its_deleted_slot_is_unchanged_and_keeps_its
 
 @pytest.mark.parametrize("participants", [[DOCTOR], []])
 async def test_slots_of_an_inactive_schedule_are_removed(participants: list[dict]) -> None:
-    clinic = Clinic(*offices(), *visit(*participants), slot_of(1, "09:15"), slot_of(1, "09:30"))
+    clinic = FhirClinic(*offices(), *visit(*participants), slot_of(1, "09:15"), slot_of(1, "09:30"))
     clinic.put(schedule(1) | {"active": False}, NEW_SCHEDULE, new_slot("09:00"), new_slot("09:15"))
     await assert_taken(clinic, "09:00")
     await assert_taken(clinic, "09:30", schedule_id=None)
@@ -333,7 +333,7 @@ async def test_slots_of_an_inactive_schedule_are_removed(participants: list[dict
 
 
 async def test_booking_without_slots_searches_for_them_once() -> None:
-    clinic = Clinic(*offices())
+    clinic = FhirClinic(*offices())
     await clinic.create("visit", BOOKING | place(3, "11:00"), "mm-first")
     clinic.server.requested_urls.clear()
     await clinic.create("visit", BOOKING | place(1, "09:00"))
@@ -342,7 +342,7 @@ async def test_booking_without_slots_searches_for_them_once() -> None:
 
 @pytest.mark.parametrize("is_denied", [False, True])
 async def test_slot_is_reserved_if_the_first_listed_one_is_foreign_or_denied(is_denied: bool) -> None:
-    clinic = Clinic(*offices(), slot_of(2, "08:00"), slot_of(1, "09:00"))
+    clinic = FhirClinic(*offices(), slot_of(2, "08:00"), slot_of(1, "09:00"))
     await clinic.create("visit", BOOKING | place(3, "11:00"), "mm-without-slot")
     server = clinic.server
     matches = server._matches
@@ -369,14 +369,14 @@ async def test_visit_without_its_slot_occupies_only_its_own_doctor(
 ) -> None:
     removed = slot_of(slot_owner, "09:00", "entered-in-error") | {"id": "removed"}
     earlier = visit(*participants, slot=[ref("Slot/removed")])[-1]
-    clinic = Clinic(*offices(), removed, earlier, slot_of(busy, "09:00"), slot_of(free, "09:00"))
+    clinic = FhirClinic(*offices(), removed, earlier, slot_of(busy, "09:00"), slot_of(free, "09:00"))
     await assert_taken(clinic, "09:00", **place(busy, "09:00"))
     await clinic.create("visit", BOOKING | place(free, "09:00"))
 
 
 @pytest.mark.parametrize("is_deleted", [False, True])
 async def test_visit_follows_the_new_doctor_of_its_schedule(tmp_path: Path, is_deleted: bool) -> None:
-    clinic = Clinic(*offices(), *visit(), slot_of(2, "09:00"), slot_of(3, "09:00"))
+    clinic = FhirClinic(*offices(), *visit(), slot_of(2, "09:00"), slot_of(3, "09:00"))
     async with clinic.synchronized(tmp_path) as app:
         for doctor in ("Practitioner/d3", "Practitioner/d2"):
             clinic.put(schedule(1, doctor, "Location/r1"))
@@ -393,14 +393,14 @@ async def test_visit_at_the_end_of_a_recorded_week_keeps_its_time(tmp_path: Path
     # The read log's weeks begin on Thursday at 00:00 UTC, which is 10:00 in Vladivostok.
     start, end = "2030-03-07T09:45:00+10:00", "2030-03-07T10:00:00+10:00"
     times = {"start": start, "end": end}
-    clinic = Clinic(*offices(), *(resource | times for resource in visit()))
+    clinic = FhirClinic(*offices(), *(resource | times for resource in visit()))
     async with clinic.synchronized(tmp_path):
         enter_again(clinic, new_slot("09:00") | times)
         await assert_taken(clinic, "09:00", starts_at=start, ends_at=end)
 
 
 async def test_schedule_that_is_closed_during_a_reservation_accepts_no_booking() -> None:
-    clinic = Clinic(*offices(), slot_of(1, "09:00"))
+    clinic = FhirClinic(*offices(), slot_of(1, "09:00"))
 
     def close_schedule(request) -> None:
         if request.method == "PUT" and clinic.server.records["Schedule"]["s1"]["active"]:
@@ -412,13 +412,13 @@ async def test_schedule_that_is_closed_during_a_reservation_accepts_no_booking()
 
 async def test_latest_of_many_schedules_is_searched_before_it_is_recorded() -> None:
     past = (schedule(1) | {"id": f"day{number}"} for number in range(LATEST_SCHEDULES))
-    clinic = Clinic(*offices(), *past, *visit())
+    clinic = FhirClinic(*offices(), *past, *visit())
     clinic.put(schedule(1) | {"active": False}, NEW_SCHEDULE, new_slot("09:00"))
     await assert_taken(clinic, "09:00", schedule_id=None)
 
 
 async def test_visit_keeps_its_time_in_a_schedule_without_a_doctor(tmp_path: Path) -> None:
-    clinic = Clinic(*offices(), schedule(1, "Location/r1"), *visit())
+    clinic = FhirClinic(*offices(), schedule(1, "Location/r1"), *visit())
     async with clinic.synchronized(tmp_path):
         clinic.server.remove("Slot", "s1-0900")
         clinic.put(slot_of(1, "09:00") | {"id": "new"})
@@ -428,7 +428,7 @@ async def test_visit_keeps_its_time_in_a_schedule_without_a_doctor(tmp_path: Pat
 async def test_substitute_inherits_the_visits_that_name_a_role(tmp_path: Path) -> None:
     role = {"resourceType": "PractitionerRole", "id": "a", "practitioner": ref("Practitioner/d1")}
     by_role = schedule(1, "PractitionerRole/a", "Location/r1")
-    clinic = Clinic(*offices(), role, by_role, *visit(participant("PractitionerRole/a")))
+    clinic = FhirClinic(*offices(), role, by_role, *visit(participant("PractitionerRole/a")))
     async with clinic.synchronized(tmp_path):
         clinic.server.remove("Slot", "s1-0900")
         clinic.put(schedule(1, "Practitioner/d2", "Location/r1"), slot_of(1, "09:00") | {"id": "new"})
@@ -438,7 +438,7 @@ async def test_substitute_inherits_the_visits_that_name_a_role(tmp_path: Path) -
 async def test_only_visits_that_have_not_ended_are_recorded(tmp_path: Path) -> None:
     past = at("09:15").replace("2030", "2020")
     ended = visit(clocks=("09:15",), id="b", start=past, end=past)
-    async with Clinic(*offices(), *visit(), *ended).synchronized(tmp_path) as app:
+    async with FhirClinic(*offices(), *visit(), *ended).synchronized(tmp_path) as app:
         log = ReadLog()
         log.store = StoredMemberships(app.database, app.context.cipher)
         assert await log.visits_in(["Slot/s1-0900", "Slot/s1-0915"]) == {"Appointment/a"}
@@ -446,7 +446,7 @@ async def test_only_visits_that_have_not_ended_are_recorded(tmp_path: Path) -> N
 
 @pytest.mark.parametrize("source", ["write", "read", "read_many", "find"])
 async def test_visit_that_no_list_has_returned_keeps_its_time(tmp_path: Path, source: str) -> None:
-    clinic = Clinic(*offices(), slot_of(1, "09:00"))
+    clinic = FhirClinic(*offices(), slot_of(1, "09:00"))
     async with clinic.synchronized(tmp_path) as app:
         created = await clinic.create("visit", BOOKING | place(1, "09:00"), "mm-first")
         if source != "write":
@@ -471,7 +471,7 @@ async def test_substitute_inherits_the_visits_of_a_role(tmp_path: Path) -> None:
         {"resourceType": "PractitionerRole", "id": id_, "practitioner": ref(f"Practitioner/{id_}")}
         for id_ in ("d1", "d2")
     ]
-    clinic = Clinic(*offices(), *roles, schedule(1, "PractitionerRole/d1", "Location/r1"), *visit(DOCTOR))
+    clinic = FhirClinic(*offices(), *roles, schedule(1, "PractitionerRole/d1", "Location/r1"), *visit(DOCTOR))
     async with clinic.synchronized(tmp_path):
         clinic.put(schedule(1, "PractitionerRole/d2", "Location/r1"))
         clinic.put(slot_of(1, "09:00", "entered-in-error"), slot_of(1, "09:00") | {"id": "new"})
@@ -489,7 +489,7 @@ async def test_visit_that_names_no_slot_blocks_no_unedited_slot(
     stay = visit(DOCTOR, slot=[], start=at(start), end=at("15:00"))[-1]
     walk_in = [NEW_SCHEDULE | {"identifier": [], "active": False}, new_slot("11:30")]
     earlier = (slot_of(1, clock, "busy") for clock in ("09:00", "11:00"))
-    clinic = Clinic(*offices(), stay, *walk_in, *earlier, slot_of(1, "11:15"))
+    clinic = FhirClinic(*offices(), stay, *walk_in, *earlier, slot_of(1, "11:15"))
     async with clinic.synchronized(tmp_path):
         if deleted:
             clinic.server.remove("Slot", deleted)
@@ -501,7 +501,7 @@ async def test_visit_that_names_no_slot_blocks_no_unedited_slot(
 async def test_stay_blocks_only_the_slots_that_staff_had_left_busy(tmp_path: Path, is_deleted: bool) -> None:
     clocks = ("09:00", "09:15", "09:30", "09:45")
     stay = visit(DOCTOR, slot=[], start=at("08:00"), end=at("15:00"))[-1]
-    clinic = Clinic(*offices(), stay, *(slot_of(1, clock) for clock in clocks))
+    clinic = FhirClinic(*offices(), stay, *(slot_of(1, clock) for clock in clocks))
     clinic.put(slot_of(1, "09:15", "busy"))
     async with clinic.synchronized(tmp_path) as app:
         clinic.put(slot_of(1, "09:15"), slot_of(1, "09:45", "busy"))
@@ -521,7 +521,7 @@ async def test_stay_blocks_only_the_slots_that_staff_had_left_busy(tmp_path: Pat
 
 
 async def test_busy_slot_that_no_list_has_returned_keeps_its_time(tmp_path: Path) -> None:
-    clinic = Clinic(*offices())
+    clinic = FhirClinic(*offices())
     async with clinic.synchronized(tmp_path):
         clinic.put(*visit(DOCTOR, slot=[]))
         await clinic.system.read("slot", "s1-0900")
@@ -533,7 +533,7 @@ async def test_busy_slot_that_no_list_has_returned_keeps_its_time(tmp_path: Path
 async def test_consultation_keeps_its_time_whatever_its_slot_was(tmp_path: Path, status, end) -> None:
     consultation = visit(DOCTOR, slot=[], end=at(end))[-1]
     stay = visit(DOCTOR, slot=[], id="stay", end=at("15:00"))[-1]
-    clinic = Clinic(*offices(), consultation, stay, slot_of(1, "09:15", status), slot_of(1, end))
+    clinic = FhirClinic(*offices(), consultation, stay, slot_of(1, "09:15", status), slot_of(1, end))
     async with clinic.synchronized(tmp_path):
         enter_again(clinic, new_slot("09:15"), new_slot(end))
         await assert_taken(clinic, "09:15")
@@ -542,7 +542,7 @@ async def test_consultation_keeps_its_time_whatever_its_slot_was(tmp_path: Path,
 
 async def test_walk_in_blocks_no_unedited_slot(tmp_path: Path) -> None:
     walk_in = visit(DOCTOR, slot=[], start=at("09:05"), end=at("09:10"))[-1]
-    clinic = Clinic(*offices(), walk_in, slot_of(1, "09:00"), slot_of(1, "09:45"))
+    clinic = FhirClinic(*offices(), walk_in, slot_of(1, "09:00"), slot_of(1, "09:45"))
     async with clinic.synchronized(tmp_path):
         clinic.server.remove("Slot", "s1-0945")
         await clinic.create("visit", BOOKING | place(1, "09:00"))
@@ -551,7 +551,7 @@ async def test_walk_in_blocks_no_unedited_slot(tmp_path: Path) -> None:
 
 async def test_long_visit_that_names_no_slot_keeps_each_reentered_slot(tmp_path: Path) -> None:
     clocks = ("09:00", "09:15", "09:30")
-    clinic = Clinic(*offices(), *visit(DOCTOR, slot=[], clocks=clocks[:2]), slot_of(1, "09:30"))
+    clinic = FhirClinic(*offices(), *visit(DOCTOR, slot=[], clocks=clocks[:2]), slot_of(1, "09:30"))
     async with clinic.synchronized(tmp_path):
         for clock in clocks:
             clinic.server.remove("Slot", slot_of(1, clock)["id"])
@@ -564,7 +564,7 @@ async def test_long_visit_that_names_no_slot_keeps_each_reentered_slot(tmp_path:
 
 
 async def test_visit_that_names_no_slot_keeps_the_time_of_a_retracted_slot(tmp_path: Path) -> None:
-    clinic = Clinic(*offices(), *visit(DOCTOR, slot=[]))
+    clinic = FhirClinic(*offices(), *visit(DOCTOR, slot=[]))
     async with clinic.synchronized(tmp_path):
         clinic.put(slot_of(1, "09:00", "entered-in-error"), slot_of(1, "09:00") | {"id": "new"})
         await assert_taken(clinic, "09:00")
@@ -580,7 +580,7 @@ async def test_visit_that_names_no_slot_keeps_the_time_of_a_retracted_slot(tmp_p
 )
 async def test_referred_or_parallel_visit_blocks_no_reentered_slot(tmp_path: Path, other: dict) -> None:
     parallel = [NEW_SCHEDULE | {"identifier": []}, new_slot("09:00", "busy")]
-    clinic = Clinic(*offices(), *parallel, slot_of(1, "09:00", "busy"), other)
+    clinic = FhirClinic(*offices(), *parallel, slot_of(1, "09:00", "busy"), other)
     async with clinic.synchronized(tmp_path):
         clinic.server.remove("Slot", "s1-0900")
         clinic.put(slot_of(1, "09:00") | {"id": "again"})
@@ -590,13 +590,13 @@ async def test_referred_or_parallel_visit_blocks_no_reentered_slot(tmp_path: Pat
 
 async def test_deleted_visit_is_read_as_gone() -> None:
     *slots, deleted = visit(DOCTOR)
-    clinic = Clinic(*offices(), *slots, deleted)
+    clinic = FhirClinic(*offices(), *slots, deleted)
     clinic.server.remove("Appointment", deleted["id"])
     assert (await clinic.record("visit", deleted["id"])).gone
 
 
 async def test_busy_slot_from_a_batch_read_keeps_its_time(tmp_path: Path) -> None:
-    clinic = Clinic(*offices())
+    clinic = FhirClinic(*offices())
     async with clinic.synchronized(tmp_path):
         clinic.put(*visit(DOCTOR, slot=[]))
         await clinic.system.read_many("slot", ["s1-0900"])
@@ -606,7 +606,7 @@ async def test_busy_slot_from_a_batch_read_keeps_its_time(tmp_path: Path) -> Non
 
 async def test_stay_does_not_block_a_reopened_slot(tmp_path: Path) -> None:
     stay = visit(DOCTOR, slot=[], start=at("08:00"), end=at("15:00"))[-1]
-    clinic = Clinic(*offices(), stay, slot_of(1, "09:00", "busy-unavailable"))
+    clinic = FhirClinic(*offices(), stay, slot_of(1, "09:00", "busy-unavailable"))
     async with clinic.synchronized(tmp_path):
         enter_again(clinic, new_slot("09:00"))
         await clinic.create("visit", BOOKING | place(1, "09:00"))
@@ -614,7 +614,7 @@ async def test_stay_does_not_block_a_reopened_slot(tmp_path: Path) -> None:
 
 
 async def test_other_searches_are_sent_once_while_a_citizen_waits() -> None:
-    clinic = Clinic(*offices(), slot_of(1, "09:00"))
+    clinic = FhirClinic(*offices(), slot_of(1, "09:00"))
     failures = [clinic.server.reject(502, "no")]
     clinic.server.before = lambda r: failures.pop() if failures and "/Patient" in r.url else None
     with without_repeats(), pytest.raises(Transient):
@@ -624,7 +624,7 @@ async def test_other_searches_are_sent_once_while_a_citizen_waits() -> None:
 async def test_repeat_after_status_500_is_reported_as_an_error(monkeypatch) -> None:
     errors = []
     monkeypatch.setattr("medmost.systems.http.client.report_error", lambda: errors.append(1))
-    clinic = Clinic(*offices(), slot_of(1, "09:00"))
+    clinic = FhirClinic(*offices(), slot_of(1, "09:00"))
     fail_search_for_visits(clinic, clinic.server.reject(500, "no"))
     await clinic.create("visit", BOOKING | place(1, "09:00"))
     assert errors == [1]
@@ -633,7 +633,7 @@ async def test_repeat_after_status_500_is_reported_as_an_error(monkeypatch) -> N
 @pytest.mark.parametrize("deleted", ["08:45", "10:00"])
 async def test_slot_deleted_in_another_hour_blocks_nothing(tmp_path: Path, deleted: str) -> None:
     walk_in = visit(DOCTOR, slot=[], clocks=("09:45",))[-1]
-    clinic = Clinic(*offices(), walk_in, slot_of(1, "09:45"), slot_of(1, deleted))
+    clinic = FhirClinic(*offices(), walk_in, slot_of(1, "09:45"), slot_of(1, deleted))
     async with clinic.synchronized(tmp_path):
         clinic.server.remove("Slot", slot_of(1, deleted)["id"])
         await clinic.create("visit", BOOKING | place(1, "09:45"))
@@ -642,7 +642,7 @@ async def test_slot_deleted_in_another_hour_blocks_nothing(tmp_path: Path, delet
 
 async def test_visit_of_just_over_an_hour_blocks_no_slot_that_was_free(tmp_path: Path) -> None:
     stay = visit(DOCTOR, slot=[], end=at("10:01"))[-1]
-    clinic = Clinic(*offices(), stay, slot_of(1, "09:00"))
+    clinic = FhirClinic(*offices(), stay, slot_of(1, "09:00"))
     async with clinic.synchronized(tmp_path):
         enter_again(clinic, new_slot("09:00"))
         await clinic.create("visit", BOOKING | place(1, "09:00"))

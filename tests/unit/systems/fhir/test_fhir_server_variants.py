@@ -16,7 +16,7 @@ from support.memory.fhir_clinic import (
     BOOKING,
     MAPPINGS,
     OTHER_POLICY,
-    Clinic,
+    FhirClinic,
     appointment,
     directory,
     immunization,
@@ -39,7 +39,7 @@ def at(hour):
 
 def clinic_with(*resources, version_id=None, history="complete", counted_types=()):
     """Return a clinic whose history is complete, has only the current version, or is missing."""
-    clinic = Clinic()
+    clinic = FhirClinic()
     server = clinic.server
     next_meta = server._next_meta
 
@@ -143,7 +143,7 @@ async def test_restored_server_with_counters_gets_its_lost_visit_back(tmp_path, 
 
 @pytest.mark.parametrize("gateway_seconds", [0, 40])
 async def test_report_that_is_stored_again_right_after_an_undated_deletion_returns(tmp_path, gateway_seconds):
-    clinic = Clinic(patient(), report(conclusion="Норма"), overlap=1.0 + gateway_seconds)
+    clinic = FhirClinic(patient(), report(conclusion="Норма"), overlap=1.0 + gateway_seconds)
     server = clinic.server
     server.tick = timedelta(milliseconds=10)
 

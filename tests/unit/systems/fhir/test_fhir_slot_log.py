@@ -11,7 +11,7 @@ from medmost.domain.slot_log import MAX_VISIT
 from medmost.store import erasure
 from medmost.store.records import links, memberships, slot_log
 from medmost.sync.rereads.promises import stated_times
-from support.memory.fhir_clinic import BOOKING, FILE, POLICY, Clinic, observation, ref, report
+from support.memory.fhir_clinic import BOOKING, FILE, POLICY, FhirClinic, observation, ref, report
 from support.memory.fhir_offices import at, offices, place, shown_visits, slot_of, visit
 from support.memory.fhir_upgrade import AUDIT, verify
 from support.memory.results import withdraw_consent
@@ -48,11 +48,11 @@ async def store_as_released(app) -> None:
     await app.database.write(rewrite)
 
 
-def synchronized(clinic: Clinic, folder):
+def synchronized(clinic: FhirClinic, folder):
     return clinic.synchronized(folder, stated_times=stated_times(FILE.collections, FILE, AUDIT))
 
 
-async def assert_protected(clinic: Clinic) -> None:
+async def assert_protected(clinic: FhirClinic) -> None:
     """Replace the Slot of a visit that no search finds, so that only the log prevents a second booking."""
     clinic.server.remove("Slot", "s1-0900")
     clinic.put(slot_of(1, "09:00") | {"id": "new"})
@@ -64,7 +64,7 @@ async def assert_protected(clinic: Clinic) -> None:
 
 @pytest.mark.parametrize("rows", ["new", "released", "converted"])
 async def test_visit_without_a_consent_is_protected_until_its_slot_has_passed(tmp_path, rows) -> None:
-    clinic = Clinic(*offices(), *visit())
+    clinic = FhirClinic(*offices(), *visit())
     async with synchronized(clinic, tmp_path) as app:
         await withdraw_consent(app)
         if rows != "new":
@@ -78,7 +78,7 @@ async def test_visit_without_a_consent_is_protected_until_its_slot_has_passed(tm
 
 @pytest.mark.parametrize("is_released", [False, True])
 async def test_past_visit_keeps_its_doctor_after_both_purges(tmp_path, is_released) -> None:
-    clinic = Clinic(*offices(), *visit(), observation(valueInteger=5), report("Observation/o"))
+    clinic = FhirClinic(*offices(), *visit(), observation(valueInteger=5), report("Observation/o"))
     async with synchronized(clinic, tmp_path) as app:
         before = shown_visits(app)
         if is_released:
@@ -94,7 +94,7 @@ async def test_past_visit_keeps_its_doctor_after_both_purges(tmp_path, is_releas
 
 
 async def test_entry_of_a_visit_follows_its_move(tmp_path) -> None:
-    clinic = Clinic(*offices(), *visit())
+    clinic = FhirClinic(*offices(), *visit())
     async with synchronized(clinic, tmp_path) as app:
         later = {
             name: at(clock).replace("03-04", "04-04")
@@ -107,14 +107,14 @@ async def test_entry_of_a_visit_follows_its_move(tmp_path) -> None:
 
 
 async def test_entries_of_a_late_visit_outlast_the_day(tmp_path) -> None:
-    clinic = Clinic(*offices(), *visit(clocks=("23:00",)))
+    clinic = FhirClinic(*offices(), *visit(clocks=("23:00",)))
     async with synchronized(clinic, tmp_path) as app:
         await purge(app, datetime.fromisoformat(at("23:15")).timestamp() + MAX_VISIT.total_seconds())
         assert [text in await stored(app) for text in ("Appointment/a", "Slot/s1-2300")] == [True, True]
 
 
 async def test_released_row_of_an_erased_visit_is_deleted(tmp_path) -> None:
-    async with synchronized(Clinic(*offices()), tmp_path) as app:
+    async with synchronized(FhirClinic(*offices()), tmp_path) as app:
         await store_as_released(app)
         await purge(app, START)
         assert [text in await stored(app) for text in ("Appointment/a", "Slot/s1-0900")] == [False, True]
@@ -122,7 +122,7 @@ async def test_released_row_of_an_erased_visit_is_deleted(tmp_path) -> None:
 
 async def test_past_slots_are_not_recorded(tmp_path) -> None:
     past = at("09:00").replace("2030", "2020")
-    clinic = Clinic(*offices(), slot_of(1, "09:00", "busy") | {"start": past, "end": past})
+    clinic = FhirClinic(*offices(), slot_of(1, "09:00", "busy") | {"start": past, "end": past})
     async with synchronized(clinic, tmp_path) as app:
         await clinic.record("slot", "s1-0900")
         assert "Slot/" not in await stored(app)
@@ -132,7 +132,7 @@ async def test_past_slots_are_not_recorded(tmp_path) -> None:
 async def test_erasure_deletes_only_the_patients_visits_for_good(tmp_path, is_released) -> None:
     other = {"resourceType": "Patient", "id": "q", "identifier": [{"value": "7799000000000017"}]}
     others_visit = visit(clocks=("10:00",), id="b", participant=[{"actor": ref("Patient/q")}])
-    clinic = Clinic(*offices(), *visit(), observation(valueInteger=5), report("Observation/o"))
+    clinic = FhirClinic(*offices(), *visit(), observation(valueInteger=5), report("Observation/o"))
     async with synchronized(clinic, tmp_path) as app:
         if is_released:
             await store_as_released(app)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from support.memory.fhir_clinic import Clinic, coded, observation, patient, ref, report
+from support.memory.fhir_clinic import FhirClinic, coded, observation, patient, ref, report
 
 CONDITIONS = "http://terminology.hl7.org/CodeSystem/v2-0493"
 HEMOLYZED = {"condition": [coded("HEM", CONDITIONS)]}
@@ -15,7 +15,7 @@ def specimen(id_: str = "u", name: str = "Сыворотка", **members) -> dic
 
 
 async def warnings(*resources: dict) -> list[str]:
-    conclusion = (await Clinic(patient(), *resources).fields("result", "r"))["conclusion"]
+    conclusion = (await FhirClinic(patient(), *resources).fields("result", "r"))["conclusion"]
     prefix = "Состояние биоматериала"
     return [line.removeprefix(prefix) for line in conclusion.splitlines() if line.startswith(prefix)]
 

@@ -16,7 +16,7 @@ from support.memory.app import MemoryEnv
 from support.memory.fhir_clinic import (
     OTHER_POLICY,
     POLICY,
-    Clinic,
+    FhirClinic,
     coded,
     coverage,
     immunization,
@@ -35,7 +35,7 @@ async def gosuslugi_docs(app: MemoryEnv, kind: str) -> list[dict[str, Any]]:
 
 @pytest.mark.parametrize("is_opaque", [False, True])
 async def test_report_follows_its_observations(tmp_path: Path, is_opaque: bool) -> None:
-    clinic = Clinic()
+    clinic = FhirClinic()
     clinic.server.opaque = is_opaque
     panel = observation("panel", hasMember=[ref("Observation/o")])
     clinic.put(patient(), observation(valueInteger=5), panel, report("Observation/panel"))
@@ -61,7 +61,7 @@ async def test_report_follows_its_observations(tmp_path: Path, is_opaque: bool) 
 
 @pytest.mark.parametrize("ignores", [set(), {"type history"}])
 async def test_withdrawn_and_deleted_vaccinations_are_removed(tmp_path: Path, ignores: set[str]) -> None:
-    clinic = Clinic(patient(), immunization())
+    clinic = FhirClinic(patient(), immunization())
     clinic.server.opaque = True
     clinic.server.ignores = ignores
     async with clinic.synchronized(tmp_path) as app:
@@ -73,7 +73,7 @@ async def test_withdrawn_and_deleted_vaccinations_are_removed(tmp_path: Path, ig
 
 
 async def test_policy_follows_its_coverage(tmp_path: Path) -> None:
-    clinic = Clinic(patient())
+    clinic = FhirClinic(patient())
     async with clinic.synchronized(tmp_path) as app:
         clinic.put(coverage(status="cancelled"))
         assert [p["Статус"] for p in await gosuslugi_docs(app, "policy")] == ["Погашен"]
@@ -91,7 +91,7 @@ async def test_merged_patient_continues_as_the_survivor(
     snils = {"system": SNILS, "value": "11223344595"}
     old = [policy(), snils]
     new = [policy(number), snils]
-    clinic = Clinic(patient(identifier=old))
+    clinic = FhirClinic(patient(identifier=old))
     async with clinic.synchronized(tmp_path) as app:
         clinic.put(patient("new", identifier=new))
         if is_observed_earlier:
@@ -113,7 +113,7 @@ async def test_merged_patient_continues_as_the_survivor(
 async def test_merge_into_the_original_ends_the_hold_of_a_duplicate(tmp_path: Path, is_same_person) -> None:
     newborn = {"name": [{"family": "Пробин", "given": ["Лев"]}], "gender": "male", "birthDate": "2026-01-02"}
     second = patient("second", **{} if is_same_person else newborn)
-    clinic = Clinic(patient())
+    clinic = FhirClinic(patient())
     async with clinic.synchronized(tmp_path) as app:
         clinic.put(second)
         copies = await gosuslugi_docs(app, "policy")
@@ -128,7 +128,7 @@ async def test_merge_into_the_original_ends_the_hold_of_a_duplicate(tmp_path: Pa
 
 
 async def test_vaccination_in_the_future_is_held_until_its_date_is_corrected(tmp_path: Path) -> None:
-    clinic = Clinic(patient(), immunization(occurrenceDateTime="2062-10-01"))
+    clinic = FhirClinic(patient(), immunization(occurrenceDateTime="2062-10-01"))
     async with clinic.synchronized(tmp_path) as app:
         assert (clinic.server.written, await app.states("vaccination")) == ([], {"invalid": 1})
         assert await gosuslugi_docs(app, "vaccination") == []
@@ -143,7 +143,7 @@ async def test_vaccination_in_the_future_is_held_until_its_date_is_corrected(tmp
 async def test_no_resource_is_skipped_if_another_changes_during_the_scan(
     ignores: set[str], seconds: int
 ) -> None:
-    clinic = Clinic(page_size=4)
+    clinic = FhirClinic(page_size=4)
     server = clinic.server
     server.ignores = ignores
     server.tick = timedelta(seconds=seconds)
@@ -162,7 +162,7 @@ async def test_no_resource_is_skipped_if_another_changes_during_the_scan(
 
 
 async def test_scan_resumes_from_every_cursor() -> None:
-    clinic = Clinic(*(patient(f"p{number}") for number in range(11)), page_size=3)
+    clinic = FhirClinic(*(patient(f"p{number}") for number in range(11)), page_size=3)
     remaining = {f"p{number}" for number in range(11)}
     async for page in clinic.system.changes("policy", None):
         remaining -= {record.ref for record in page.observations}
@@ -173,14 +173,14 @@ async def test_scan_resumes_from_every_cursor() -> None:
 
 
 async def test_records_are_read_while_the_capability_statement_is_unavailable() -> None:
-    clinic = Clinic(patient())
+    clinic = FhirClinic(patient())
     clinic.server.before = lambda r: clinic.server.respond(504) if r.url.endswith("/metadata") else None
     assert [r.ref async for page in clinic.system.changes("policy", None) for r in page.observations] == ["p"]
     assert sum(url.endswith("/metadata") for url in clinic.server.requested_urls) == 1
 
 
 async def test_repair_removes_a_refused_vaccination_that_an_earlier_release_delivered(tmp_path: Path) -> None:
-    clinic = Clinic(patient(), immunization())
+    clinic = FhirClinic(patient(), immunization())
     async with clinic.synchronized(tmp_path) as app:
         assert len(await gosuslugi_docs(app, "vaccination")) == 1
         clinic.server.records["Immunization"]["i"]["status"] = "not-done"  # the version stays the same
@@ -195,7 +195,7 @@ async def test_laboratory_observation_is_shown_once_with_or_without_a_report(tmp
 
     secret = value("secret", 9, meta={"security": [{"code": "NOPAT"}]}, subject=ref("Patient/p"))
     own = {"subject": ref("Patient/p")}
-    clinic = Clinic(patient(), value("a", 1, **own), secret, observation("pulse", valueInteger=70, **own))
+    clinic = FhirClinic(patient(), value("a", 1, **own), secret, observation("pulse", valueInteger=70, **own))
     clinic.server.now += timedelta(hours=1)
     async with clinic.synchronized(tmp_path) as app:
 
@@ -219,7 +219,7 @@ async def test_laboratory_observation_is_shown_once_with_or_without_a_report(tmp
 
 
 async def test_malformed_phone_does_not_clear_the_known_one(tmp_path: Path) -> None:
-    clinic = Clinic(patient(telecom=[{"system": "phone", "value": "+79100000001"}]))
+    clinic = FhirClinic(patient(telecom=[{"system": "phone", "value": "+79100000001"}]))
     async with clinic.synchronized(tmp_path) as app:
         clinic.put(patient(telecom=[{"system": "phone", "value": "нет"}]))
         assert [doc["Телефон"] for doc in await gosuslugi_docs(app, "policy")] == ["+7(910)0000001"]

@@ -25,7 +25,7 @@ from support.documents.samples import make, samples
 from support.memory.app import MemoryEnv
 from support.memory.fhir import Resource
 from support.memory.fhir_clinic import (
-    Clinic,
+    FhirClinic,
     coded,
     directory,
     immunization,
@@ -58,8 +58,8 @@ async def load_dictionaries(app: MemoryEnv) -> None:
 
 
 @pytest.fixture
-async def clinic(tmp_path: Path) -> AsyncIterator[Clinic]:
-    clinic = Clinic(patient(identifier=[policy(), {"type": coded("MR"), "value": "АК-1"}]), *directory())
+async def clinic(tmp_path: Path) -> AsyncIterator[FhirClinic]:
+    clinic = FhirClinic(patient(identifier=[policy(), {"type": coded("MR"), "value": "АК-1"}]), *directory())
     async with clinic.synchronized(tmp_path) as app:
         await load_dictionaries(app)
         yield clinic
@@ -83,7 +83,9 @@ async def clinic(tmp_path: Path) -> AsyncIterator[Clinic]:
         ),
     ],
 )
-async def test_row_codes(clinic: Clinic, members: Resource, row: Resource, conclusion: str | None) -> None:
+async def test_row_codes(
+    clinic: FhirClinic, members: Resource, row: Resource, conclusion: str | None
+) -> None:
     clinic.put(observation(**HEMOGLOBIN | members), report("Observation/o", code=coded("58410-2", LOINC)))
     fields = await clinic.fields("result", "r")
     assert row.items() <= fields["observations"][0].items()
@@ -99,7 +101,7 @@ async def test_row_codes(clinic: Clinic, members: Resource, row: Resource, concl
         ("140", None, (None, None, None)),
     ],
 )
-async def test_vaccine_codes(clinic: Clinic, code: str, system: str | None, expected: tuple) -> None:
+async def test_vaccine_codes(clinic: FhirClinic, code: str, system: str | None, expected: tuple) -> None:
     clinic.put(immunization(vaccineCode=coded(code, system) | {"text": "Вакцина"}, protocolApplied=None))
     fields = await clinic.fields("vaccination", "i")
     assert (fields["infection"], fields["vaccine_code"], fields["group_code"], fields["dose"]) == (
@@ -113,12 +115,12 @@ async def test_vaccine_codes(clinic: Clinic, code: str, system: str | None, expe
     [f"urn:oid:{NSI}11.1035", "https://fhir.ru/ig/core/CodeSystem/core-cs-nsi-coverage-document-oms"],
 )
 async def test_permanent_policy_is_not_read_as_temporary(system: str) -> None:
-    clinic = Clinic(patient(identifier=[policy(type=coded("2", system))]))
+    clinic = FhirClinic(patient(identifier=[policy(type=coded("2", system))]))
     assert (await clinic.fields("policy", "p"))["policy_type"] == "single"
 
 
 @pytest.mark.parametrize("doctor", ["PractitionerRole/role", "Practitioner/doctor"])
-async def test_standard_elements_become_documents(clinic: Clinic, doctor: str) -> None:
+async def test_standard_elements_become_documents(clinic: FhirClinic, doctor: str) -> None:
     actors = [ref(doctor), ref("Organization/clinic")]
     time = "2026-11-20T08:10:00+03:00"
     role = {"practitioner": ref("Practitioner/doctor"), "code": [coded("35", f"urn:oid:{POSTS}")]}
@@ -144,7 +146,7 @@ async def test_standard_elements_become_documents(clinic: Clinic, doctor: str) -
 
 
 async def test_held_report_is_read_again_after_dictionaries_are_loaded(tmp_path: Path) -> None:
-    async with Clinic(patient(), observation(**HEMOGLOBIN), report("Observation/o")).synchronized(
+    async with FhirClinic(patient(), observation(**HEMOGLOBIN), report("Observation/o")).synchronized(
         tmp_path
     ) as app:
         assert await app.states("result") == {"invalid": 1}

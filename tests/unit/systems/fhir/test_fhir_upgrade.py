@@ -8,7 +8,7 @@ import pytest
 
 from medmost.domain.record import Side
 from medmost.sync.rereads.promises import stated_times
-from support.memory.fhir_clinic import FILE, POLICY, Clinic, observation, patient, ref, report
+from support.memory.fhir_clinic import FILE, POLICY, FhirClinic, observation, patient, ref, report
 from support.memory.fhir_offices import (
     DOCTORS,
     actors_of,
@@ -34,7 +34,7 @@ WARNING = "Состояние биоматериала: признан непр�
 
 
 @asynccontextmanager
-async def upgraded(clinic: Clinic, folder, release=read_as_released):
+async def upgraded(clinic: FhirClinic, folder, release=read_as_released):
     """Yield a medmost whose records were delivered by an earlier release, by default 0.8.0."""
     times = stated_times(FILE.collections, FILE, AUDIT)
     with pytest.MonkeyPatch.context() as patch:
@@ -61,7 +61,7 @@ async def upgraded(clinic: Clinic, folder, release=read_as_released):
     ],
 )
 async def test_visit_gains_its_doctor_and_room(tmp_path, resources, before, after) -> None:
-    clinic = Clinic(*offices(), {"resourceType": "PractitionerRole", "id": "vacant"}, *resources)
+    clinic = FhirClinic(*offices(), {"resourceType": "PractitionerRole", "id": "vacant"}, *resources)
     async with upgraded(clinic, tmp_path) as app:
         copies = app.gosuslugi.refs("visit")
         assert [*map(actors_of, shown_visits(app))] == [(before, None, None)]
@@ -75,7 +75,7 @@ async def test_visit_gains_its_doctor_and_room(tmp_path, resources, before, afte
     "skipped", [REFERRER, REFERRER | {"actor": ref("Practitioner/d3") | {"display": "Н."}}]
 )
 async def test_repair_does_not_make_the_referrer_the_doctor(tmp_path, skipped) -> None:
-    clinic = Clinic(*offices(), *visit(skipped, ROOM, slot=None))
+    clinic = FhirClinic(*offices(), *visit(skipped, ROOM, slot=None))
     async with upgraded(clinic, tmp_path) as app:
         await repair(app, "a", "visit")
         await app.synchronize()
@@ -85,7 +85,7 @@ async def test_repair_does_not_make_the_referrer_the_doctor(tmp_path, skipped) -
 @pytest.mark.parametrize(("year", "status"), [("2020", "fulfilled"), ("2030", "booked")])
 async def test_new_link_does_not_make_the_referrer_the_doctor(tmp_path, year, status) -> None:
     times = {"start": f"{year}-03-04T09:00:00+03:00", "end": f"{year}-03-04T09:15:00+03:00"}
-    clinic = Clinic(*offices(), *visit(REFERRER, ROOM, slot=None, status=status, **times))
+    clinic = FhirClinic(*offices(), *visit(REFERRER, ROOM, slot=None, status=status, **times))
     async with upgraded(clinic, tmp_path) as app:
         await withdraw_consent(app)
         await app.synchronize()
@@ -95,7 +95,7 @@ async def test_new_link_does_not_make_the_referrer_the_doctor(tmp_path, year, st
 
 
 async def test_new_doctor_of_a_schedule_still_counts_as_a_change(tmp_path) -> None:
-    clinic = Clinic(*offices(), *visit(REFERRER))
+    clinic = FhirClinic(*offices(), *visit(REFERRER))
     async with upgraded(clinic, tmp_path) as app:
         assert await verify(clinic, app, "visit") == 0
         clinic.put(schedule(1, "Practitioner/d2", "Location/r1"))
@@ -103,7 +103,7 @@ async def test_new_doctor_of_a_schedule_still_counts_as_a_change(tmp_path) -> No
 
 
 async def test_booking_of_a_patient_without_consent_stays(tmp_path) -> None:
-    clinic = Clinic(*offices(), *visit(REFERRER))
+    clinic = FhirClinic(*offices(), *visit(REFERRER))
     async with upgraded(clinic, tmp_path) as app:
         await withdraw_consent(app)
         await app.synchronize()
@@ -114,7 +114,9 @@ async def test_booking_of_a_patient_without_consent_stays(tmp_path) -> None:
 
 
 async def test_move_before_the_first_pass_retains_the_referrer(tmp_path) -> None:
-    clinic = Clinic(*offices(), slot_of(2, "13:00"), *visit(REFERRER, participant("Practitioner/d1"), ROOM))
+    clinic = FhirClinic(
+        *offices(), slot_of(2, "13:00"), *visit(REFERRER, participant("Practitioner/d1"), ROOM)
+    )
     with pytest.MonkeyPatch.context() as patch:
         read_as_released(patch)
         base = await clinic.record("visit", "a")
@@ -129,8 +131,8 @@ async def test_move_before_the_first_pass_retains_the_referrer(tmp_path) -> None
     assert actors_of(await clinic.fields("visit", "a")) == office(2)
 
 
-def laboratory(specimen: dict) -> Clinic:
-    return Clinic(
+def laboratory(specimen: dict) -> FhirClinic:
+    return FhirClinic(
         patient(),
         specimen,
         observation(valueInteger=7),

@@ -21,7 +21,7 @@ from support.documents.fhir_laboratory import BLOOD, hemoglobin, laboratory
 from support.fakes.remd import Register
 from support.memory.fhir_clinic import (
     FILE,
-    Clinic,
+    FhirClinic,
 )
 from support.memory.fhir_upgrade import AUDIT, read_as_released, verify
 from support.memory.results import repair
@@ -31,7 +31,7 @@ pytestmark = pytest.mark.slow
 UNFIT = BLOOD | {"status": "unsatisfactory", "condition": [{"text": "Гемолиз"}]}
 
 
-def signing(clinic: Clinic, register: Register, folder):
+def signing(clinic: FhirClinic, register: Register, folder):
     """Synchronize a clinic whose results are registered as signed documents."""
 
     async def prepare(app) -> None:

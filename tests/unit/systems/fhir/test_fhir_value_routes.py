@@ -24,7 +24,7 @@ from medmost.systems.fhir.terminology import LOINC, SERVICES, STUDIES, TESTS
 from support.console.server import CONFIG, app_of
 from support.memory.app import MemoryEnv, memory_env
 from support.memory.fhir import BASE, FhirServer, Resource
-from support.memory.fhir_clinic import POLICY, Clinic, coded, observation, patient, ref, report
+from support.memory.fhir_clinic import POLICY, FhirClinic, coded, observation, patient, ref, report
 from support.memory.samples import document
 
 pytestmark = pytest.mark.slow
@@ -77,8 +77,8 @@ class StrictServer(FhirServer):
         return self.respond(200, {"entry": entries[start:end], "link": links if end < len(entries) else []})
 
 
-def strict_clinic(*resources: Resource) -> Clinic:
-    clinic = Clinic(patient(), *resources)
+def strict_clinic(*resources: Resource) -> FhirClinic:
+    clinic = FhirClinic(patient(), *resources)
     clinic.server.__class__ = StrictServer
     return clinic
 
@@ -97,7 +97,7 @@ def values_in(docs) -> set[str]:
     return set(re.findall(r"<(\w+)>", str(docs)))
 
 
-async def shown(clinic: Clinic, app: MemoryEnv, minutes: int = 61) -> dict[str, set[str]]:
+async def shown(clinic: FhirClinic, app: MemoryEnv, minutes: int = 61) -> dict[str, set[str]]:
     """Let some time pass, synchronize and return the values on display by document number."""
     clinic.server.now += timedelta(minutes=minutes)
     await app.synchronize()
@@ -105,7 +105,7 @@ async def shown(clinic: Clinic, app: MemoryEnv, minutes: int = 61) -> dict[str, 
     return {doc["Номер документа"]: values_in(doc) for doc in docs}
 
 
-async def repair(clinic: Clinic, app: MemoryEnv) -> None:
+async def repair(clinic: FhirClinic, app: MemoryEnv) -> None:
     async for page in clinic.system.everything("result"):
         records = app.context.map_page(page.observations)
         await app.database.write(lambda tx, r=records: ingest_mapped(tx, app.context, r, purpose=REPAIR))
@@ -130,7 +130,7 @@ async def load(service) -> None:
 
 
 @asynccontextmanager
-async def with_hiv_listed(clinic: Clinic, folder: Path) -> AsyncIterator[MemoryEnv]:
+async def with_hiv_listed(clinic: FhirClinic, folder: Path) -> AsyncIterator[MemoryEnv]:
     async with clinic.synchronized(folder) as app:
         await list_hiv(app, folder)
         yield app
@@ -286,7 +286,7 @@ class Laboratory:
     PANEL = "panel"
     REPORTS = ("r", "s")
 
-    def __init__(self, clinic: Clinic, seed: int) -> None:
+    def __init__(self, clinic: FhirClinic, seed: int) -> None:
         self.clinic = clinic
         self.random = random.Random(seed)
         self.members: dict[str, list[str]] = {}  # by the ID of each existing resource

@@ -23,7 +23,7 @@ from support.memory.fhir_clinic import (
     FILE,
     OTHER_POLICY,
     POLICY,
-    Clinic,
+    FhirClinic,
     coded,
     immunization,
     observation,
@@ -49,7 +49,7 @@ def result(name, subject="p", values=2):
 
 def two_patients(values=2):
     other = patient("q", identifier=[policy(OTHER_POLICY)], birthDate="1950-01-02")
-    clinic = Clinic()
+    clinic = FhirClinic()
     clinic.server.now = datetime.now(UTC) - timedelta(hours=1)  # the results are recent
     clinic.put(patient(), other, *result("own", "p", values), *result("other", "q", values))
     return clinic
@@ -360,7 +360,7 @@ def running(monkeypatch):
 
 @pytest.mark.parametrize(("settings", "most"), [({}, 8), ({"in_flight": 6}, 3), ({"per_minute": 100}, 1)])
 async def test_parts_load_concurrently_within_the_limits(running, settings, most):
-    clinic = Clinic(patient(), *result("own", values=450), **settings)
+    clinic = FhirClinic(patient(), *result("own", values=450), **settings)
     assert len((await clinic.record("result", "own")).doc["contained"]) == 450
     assert running["most"] == most
 
@@ -369,7 +369,7 @@ async def test_parts_load_concurrently_within_the_limits(running, settings, most
 @pytest.mark.parametrize("status", [403, 500])
 async def test_a_failing_part_in_every_concurrent_search_affects_only_its_report(status):
     names = [f"r{number:02}" for number in range(16)]
-    clinic = Clinic(patient(), *(resource for name in names for resource in result(name, values=25)))
+    clinic = FhirClinic(patient(), *(resource for name in names for resource in result(name, values=25)))
     failing = {f"{name}-3" for name in names[::2]}
 
     def reject(request):

@@ -9,7 +9,7 @@ import pytest
 from medmost.domain.errors import Refused
 from medmost.domain.record import Side
 from support.memory.app import MemoryEnv
-from support.memory.fhir_clinic import BOOKING, CLINIC, MAPPINGS, Clinic, appointment, coded, ref
+from support.memory.fhir_clinic import BOOKING, CLINIC, MAPPINGS, FhirClinic, appointment, coded, ref
 from support.memory.fhir_offices import (
     DOCTORS,
     actors_of,
@@ -33,11 +33,11 @@ ROLE = VACANCY | {"id": "role", "practitioner": ref("Practitioner/d1"), "locatio
 BUILDING = room(0, name="Корпус 2", physicalType=coded("bu"))
 
 
-def busy_slots(clinic: Clinic) -> list[str]:
+def busy_slots(clinic: FhirClinic) -> list[str]:
     return [id_ for id_, slot in clinic.server.records["Slot"].items() if slot["status"] == "busy"]
 
 
-def stored(clinic: Clinic) -> dict:
+def stored(clinic: FhirClinic) -> dict:
     (resource,) = clinic.server.records["Appointment"].values()
     return resource
 
@@ -66,7 +66,7 @@ async def request(app: MemoryEnv, **fields) -> None:
     ],
 )
 async def test_visit_names_its_own_doctor_and_room(participants: list[dict]) -> None:
-    clinic = Clinic(*offices(), VACANCY, ROLE, BUILDING, *visit(*participants))
+    clinic = FhirClinic(*offices(), VACANCY, ROLE, BUILDING, *visit(*participants))
     assert actors_of(await clinic.fields("visit", "a")) == office(1)
 
 
@@ -85,19 +85,19 @@ async def test_visit_names_its_own_doctor_and_room(participants: list[dict]) -> 
     ],
 )
 async def test_visit_without_a_slot(members: dict, participants: list[dict], expected: tuple) -> None:
-    clinic = Clinic(*offices(), ROLE, *visit(*participants, slot=None, **members))
+    clinic = FhirClinic(*offices(), ROLE, *visit(*participants, slot=None, **members))
     assert actors_of(await clinic.fields("visit", "a")) == expected
 
 
 async def test_referrer_does_not_stand_in_for_a_doctor_who_has_declined() -> None:
-    clinic = Clinic(*offices(), *visit(REFERRER, DOCTOR | {"status": "declined"}))
+    clinic = FhirClinic(*offices(), *visit(REFERRER, DOCTOR | {"status": "declined"}))
     assert await clinic.held_for("visit", "a") == ["participant[2].status"]
 
 
 @pytest.mark.parametrize("role", [{"text": "Лечащий врач"}, {"text": "Терапевт"}, coded("17", "urn:local")])
 async def test_doctor_with_a_local_role_is_shown_without_a_schedule(role: dict) -> None:
     referrer = participant("Practitioner/d3", type=[{"text": "Направивший врач"}])
-    clinic = Clinic(*offices(), *visit(referrer, DOCTOR | {"type": [role]}, ROOM, slot=None))
+    clinic = FhirClinic(*offices(), *visit(referrer, DOCTOR | {"type": [role]}, ROOM, slot=None))
     assert actors_of(await clinic.fields("visit", "a")) == office(1)
 
 
@@ -143,7 +143,7 @@ async def test_doctor_with_a_local_role_is_shown_without_a_schedule(role: dict) 
     ],
 )
 async def test_only_a_doctor_replaces_the_doctor_of_the_schedule(role: dict, expected: int) -> None:
-    clinic = Clinic(*offices(), *visit(participant("Practitioner/d2", type=[role])))
+    clinic = FhirClinic(*offices(), *visit(participant("Practitioner/d2", type=[role])))
     assert (await clinic.fields("visit", "a"))["doctor_snils"] == DOCTORS[expected]
 
 
@@ -153,27 +153,27 @@ async def test_only_a_doctor_replaces_the_doctor_of_the_schedule(role: dict, exp
 @pytest.mark.parametrize(("other_role", "expected"), [({"text": "Участковый врач"}, 1), (coded("PPRF"), 2)])
 async def test_only_a_main_role_overtakes_the_doctor_of_the_schedule(role, other_role, expected) -> None:
     other = participant("Practitioner/d2", type=[other_role])
-    clinic = Clinic(*offices(), *visit(DOCTOR | {"type": [role]}, other))
+    clinic = FhirClinic(*offices(), *visit(DOCTOR | {"type": [role]}, other))
     assert (await clinic.fields("visit", "a"))["doctor_snils"] == DOCTORS[expected]
 
 
 @pytest.mark.parametrize("other_roles", [[], [{"text": "Врач-анестезиолог"}]])
 async def test_first_of_two_doctors_is_shown_whatever_the_title(other_roles: list[dict]) -> None:
     other = participant("Practitioner/d2", type=other_roles)
-    clinic = Clinic(*offices(), *visit(DOCTOR | {"type": [{"text": "ЛОР"}]}, other, ROOM, slot=None))
+    clinic = FhirClinic(*offices(), *visit(DOCTOR | {"type": [{"text": "ЛОР"}]}, other, ROOM, slot=None))
     assert (await clinic.fields("visit", "a"))["doctor_snils"] == DOCTORS[1]
 
 
 async def test_second_doctor_of_a_schedule_counts_in_a_secondary_role() -> None:
     shared = schedule(1, "Practitioner/d1", "Practitioner/d2", "Location/r1")
-    clinic = Clinic(*offices(), shared, *visit(participant("Practitioner/d2", "CON")))
+    clinic = FhirClinic(*offices(), shared, *visit(participant("Practitioner/d2", "CON")))
     assert (await clinic.fields("visit", "a"))["doctor_snils"] == DOCTORS[2]
 
 
 async def test_nurse_of_the_schedule_does_not_replace_a_substitute() -> None:
     nurse = participant("Practitioner/d3", type=[{"text": "Медсестра"}])
     team = schedule(1, "Practitioner/d1", "Practitioner/d3", "Location/r1")
-    clinic = Clinic(*offices(), team, *visit(nurse, participant("Practitioner/d2")))
+    clinic = FhirClinic(*offices(), team, *visit(nurse, participant("Practitioner/d2")))
     assert (await clinic.fields("visit", "a"))["doctor_snils"] == DOCTORS[2]
 
 
@@ -181,19 +181,19 @@ async def test_nurse_of_the_schedule_does_not_replace_a_substitute() -> None:
 @pytest.mark.parametrize("role", [coded("CON"), {"text": "Врач"}, coded("17", "urn:local")])
 async def test_schedule_does_not_bring_back_a_doctor_who_has_declined(role: dict, has_snils: bool) -> None:
     nameless = [] if has_snils else [{"resourceType": "Practitioner", "id": "d1"}]
-    clinic = Clinic(*offices(), *nameless, *visit(DOCTOR | {"type": [role], "status": "declined"}))
+    clinic = FhirClinic(*offices(), *nameless, *visit(DOCTOR | {"type": [role], "status": "declined"}))
     assert await clinic.held_for("visit", "a") == ["participant[1].status"]
 
 
 async def test_second_performer_stands_in_for_a_doctor_who_has_declined() -> None:
     participants = (DOCTOR | {"status": "declined"}, participant("Practitioner/d2", "SPRF"))
-    clinic = Clinic(*offices(), *visit(*participants))
+    clinic = FhirClinic(*offices(), *visit(*participants))
     assert (await clinic.fields("visit", "a"))["doctor_snils"] == DOCTORS[2]
 
 
 async def test_assistant_does_not_stand_in_while_another_doctor_attends() -> None:
     doctors = (DOCTOR | {"status": "declined"}, participant("Practitioner/d2"))
-    clinic = Clinic(*offices(), *visit(participant("Practitioner/d3", "SPRF"), *doctors))
+    clinic = FhirClinic(*offices(), *visit(participant("Practitioner/d3", "SPRF"), *doctors))
     assert (await clinic.fields("visit", "a"))["doctor_snils"] == DOCTORS[2]
 
 
@@ -201,12 +201,12 @@ async def test_room_of_an_assistant_is_not_the_room_of_the_visit() -> None:
     assistant = ROLE | {"id": "nurse", "practitioner": ref("Practitioner/d2")}
     assistant["location"] = [ref("Location/r2")]
     participants = (participant("PractitionerRole/nurse", "SPRF"), participant("PractitionerRole/role"))
-    clinic = Clinic(*offices(), ROLE, assistant, *visit(*participants, slot=None))
+    clinic = FhirClinic(*offices(), ROLE, assistant, *visit(*participants, slot=None))
     assert actors_of(await clinic.fields("visit", "a")) == office(1)
 
 
 async def test_move_to_a_colleague_replaces_a_consultant_who_owns_the_schedule() -> None:
-    clinic = Clinic(*offices(), slot_of(2, "13:00"), *visit(participant("Practitioner/d1", "CON"), ROOM))
+    clinic = FhirClinic(*offices(), slot_of(2, "13:00"), *visit(participant("Practitioner/d1", "CON"), ROOM))
     await clinic.update("visit", "a", **place(2, "13:00"))
     actors = [entry["actor"]["reference"] for entry in stored(clinic)["participant"]]
     assert actors == ["Patient/p", "Practitioner/d2", "Location/r2"]
@@ -214,7 +214,7 @@ async def test_move_to_a_colleague_replaces_a_consultant_who_owns_the_schedule()
 
 async def test_role_without_a_practitioner_does_not_hide_the_doctor_of_a_schedule() -> None:
     actors = ("PractitionerRole/vacant", "Practitioner/d1", "Location/r0", "Location/r1")
-    clinic = Clinic(*offices(), VACANCY, BUILDING, schedule(1, *actors), *visit())
+    clinic = FhirClinic(*offices(), VACANCY, BUILDING, schedule(1, *actors), *visit())
     fields = await clinic.fields("schedule", "s1")
     assert (fields["doctor_snils"], fields["room"]) == (DOCTORS[1], "211")
     assert actors_of(await clinic.fields("visit", "a")) == office(1)
@@ -230,7 +230,7 @@ async def test_role_without_a_practitioner_does_not_hide_the_doctor_of_a_schedul
     ],
 )
 async def test_only_a_room_gives_its_name(name: str, type_: dict | None, expected: str | None) -> None:
-    clinic = Clinic(*offices(), room(1, name=name, physicalType=type_), *visit(DOCTOR, ROOM))
+    clinic = FhirClinic(*offices(), room(1, name=name, physicalType=type_), *visit(DOCTOR, ROOM))
     assert (await clinic.fields("visit", "a"))["room"] == expected
     assert (await clinic.fields("schedule", "s1"))["room"] == expected
 
@@ -240,7 +240,7 @@ async def test_only_a_room_gives_its_name(name: str, type_: dict | None, expecte
 async def test_move_to_a_colleague_changes_slot_schedule_and_room(tmp_path: Path, own, clock: str) -> None:
     others = [participant("Practitioner/d1", "REF"), participant("PractitionerRole/vacant")]
     target = slot_of(2, clock)
-    clinic = Clinic(*offices(), ROLE, VACANCY, target, *visit(*others, *own))
+    clinic = FhirClinic(*offices(), ROLE, VACANCY, target, *visit(*others, *own))
     async with clinic.synchronized(tmp_path) as app:
         await request(app, **place(2, clock))
         (shown,) = shown_visits(app)
@@ -258,7 +258,7 @@ async def test_move_to_a_colleague_changes_slot_schedule_and_room(tmp_path: Path
 async def test_previous_room_disappears_if_the_new_one_is_unknown(tmp_path: Path, new_room) -> None:
     role = VACANCY | {"practitioner": ref("Practitioner/d2")}
     changed = [new_room] if new_room else [role, schedule(2, "PractitionerRole/vacant")]
-    clinic = Clinic(*offices(), *changed, slot_of(2, "13:00"), *visit(DOCTOR, ROOM))
+    clinic = FhirClinic(*offices(), *changed, slot_of(2, "13:00"), *visit(DOCTOR, ROOM))
     async with clinic.synchronized(tmp_path) as app:
         await request(app, **place(2, "13:00"))
         assert [*map(actors_of, shown_visits(app))] == [(*office(2)[:2], None)]
@@ -267,7 +267,7 @@ async def test_previous_room_disappears_if_the_new_one_is_unknown(tmp_path: Path
 
 @pytest.mark.parametrize("names_schedule", [True, False])
 async def test_booking_moves_to_a_colleague_at_the_same_time(names_schedule: bool) -> None:
-    clinic = Clinic(*offices(), slot_of(1, "09:00"), slot_of(2, "09:00"))
+    clinic = FhirClinic(*offices(), slot_of(1, "09:00"), slot_of(2, "09:00"))
     created = await clinic.create("visit", BOOKING | place(1, "09:00") | {"room": "211"})
     await clinic.update(
         "visit", created.ref, **(place(2, "09:00") if names_schedule else {"doctor_snils": DOCTORS[2]})
@@ -280,20 +280,20 @@ async def test_booking_moves_to_a_colleague_at_the_same_time(names_schedule: boo
 async def test_move_to_a_colleague_retains_the_home_of_the_patient() -> None:
     home = participant("Location/home")
     resources = ({"resourceType": "Location", "id": "home"}, slot_of(2, "13:00"), *visit(DOCTOR, ROOM, home))
-    clinic = Clinic(*offices(), *resources)
+    clinic = FhirClinic(*offices(), *resources)
     await clinic.update("visit", "a", **place(2, "13:00"))
     assert stored(clinic)["participant"][2:] == [participant("Location/r2"), home]
 
 
 async def test_visit_fits_a_slot_that_ends_a_second_early() -> None:
-    clinic = Clinic(*offices(), slot_of(1, "13:00") | {"end": at("13:14:59")}, *visit(DOCTOR, ROOM))
+    clinic = FhirClinic(*offices(), slot_of(1, "13:00") | {"end": at("13:14:59")}, *visit(DOCTOR, ROOM))
     await clinic.update("visit", "a", **place(1, "13:00"))
     assert busy_slots(clinic) == ["s1-1300"]
 
 
 async def test_previous_doctor_without_a_snils_is_replaced() -> None:
     nameless = {"resourceType": "Practitioner", "id": "d1"}
-    clinic = Clinic(*offices(), nameless, slot_of(2, "13:00"), *visit(DOCTOR, ROOM))
+    clinic = FhirClinic(*offices(), nameless, slot_of(2, "13:00"), *visit(DOCTOR, ROOM))
     await clinic.update("visit", "a", **place(2, "13:00"))
     assert actors_of(await clinic.fields("visit", "a")) == office(2)
 
@@ -301,7 +301,7 @@ async def test_previous_doctor_without_a_snils_is_replaced() -> None:
 @pytest.mark.parametrize("participants", [[], [REFERRER], [REFERRER, DOCTOR, ROOM]])
 async def test_new_time_is_reserved_in_the_schedule_of_the_visit(participants: list[dict]) -> None:
     *slots, before = visit(*participants)
-    clinic = Clinic(*offices(), slot_of(3, "13:00"), slot_of(1, "13:00"), *slots, before)
+    clinic = FhirClinic(*offices(), slot_of(3, "13:00"), slot_of(1, "13:00"), *slots, before)
     await clinic.update("visit", "a", **place(1, "13:00"))
     assert busy_slots(clinic) == ["s1-1300"]
     assert stored(clinic)["participant"] == before["participant"]
@@ -312,27 +312,27 @@ async def test_new_time_is_reserved_in_the_schedule_of_the_visit(participants: l
 )
 async def test_move_that_does_not_fit_a_slot_is_rejected(fields: dict) -> None:
     free = [slot_of(1, "13:00"), slot_of(1, "13:15")]
-    clinic = Clinic(*offices(), *free, *visit(DOCTOR, ROOM, clocks=("09:00", "09:15")))
+    clinic = FhirClinic(*offices(), *free, *visit(DOCTOR, ROOM, clocks=("09:00", "09:15")))
     with pytest.raises(Refused):
         await clinic.update("visit", "a", **fields)
     assert clinic.server.written == []
 
 
 async def test_visit_without_a_slot_cannot_move_between_slots() -> None:
-    clinic = Clinic(*offices(), slot_of(1, "13:00", "busy"), visit(DOCTOR, ROOM, slot=None)[-1])
+    clinic = FhirClinic(*offices(), slot_of(1, "13:00", "busy"), visit(DOCTOR, ROOM, slot=None)[-1])
     with pytest.raises(Refused):
         await clinic.update("visit", "a", starts_at=at("13:05"), ends_at=at("13:20"))
 
 
 async def test_booking_that_is_longer_than_its_slot_is_rejected() -> None:
-    clinic = Clinic(*offices(), slot_of(1, "13:00"))
+    clinic = FhirClinic(*offices(), slot_of(1, "13:00"))
     with pytest.raises(Refused):
         await clinic.create("visit", BOOKING | place(1, "13:00", 30))
     assert clinic.server.written == []
 
 
 async def test_citizen_learns_that_a_long_visit_was_not_moved(tmp_path: Path) -> None:
-    clinic = Clinic(*offices(), slot_of(1, "13:00"), *visit(DOCTOR, ROOM, clocks=("09:00", "09:15")))
+    clinic = FhirClinic(*offices(), slot_of(1, "13:00"), *visit(DOCTOR, ROOM, clocks=("09:00", "09:15")))
     async with clinic.synchronized(tmp_path) as app:
         await request(app, **place(1, "13:00", 30))
         assert [shown["starts_at"] for shown in shown_visits(app)] == [at("09:00")]
@@ -341,7 +341,7 @@ async def test_citizen_learns_that_a_long_visit_was_not_moved(tmp_path: Path) ->
 
 async def test_long_visit_can_be_commented_shortened_and_canceled() -> None:
     *slots, before = visit(REFERRER, DOCTOR, ROOM, clocks=("09:00", "09:15", "09:30"))
-    clinic = Clinic(*offices(), *slots, before)
+    clinic = FhirClinic(*offices(), *slots, before)
     written = await clinic.update("visit", "a", comment="Опоздаю")
     assert (written | {"comment": None}, len(clinic.server.written)) == (before | {"comment": None}, 1)
     await clinic.update("visit", "a", **place(1, "09:15"))
@@ -352,13 +352,13 @@ async def test_long_visit_can_be_commented_shortened_and_canceled() -> None:
 
 
 async def test_schedule_that_is_only_filled_in_is_not_a_move() -> None:
-    clinic = Clinic(*offices(), *visit(DOCTOR, ROOM, slot=None))
+    clinic = FhirClinic(*offices(), *visit(DOCTOR, ROOM, slot=None))
     await clinic.update("visit", "a", schedule_id="s1")
     assert [resource["resourceType"] for resource in clinic.server.written] == ["Appointment"]
 
 
 async def test_server_without_slots_accepts_bookings_and_moves() -> None:
-    clinic = Clinic(*offices())
+    clinic = FhirClinic(*offices())
     created = await clinic.create("visit", BOOKING | place(1, "09:00", 30))
     await clinic.update("visit", created.ref, **place(2, "13:05", 30))
     fields = await clinic.fields("visit", created.ref)
@@ -366,7 +366,7 @@ async def test_server_without_slots_accepts_bookings_and_moves() -> None:
 
 
 async def test_edited_name_of_an_implied_doctor_stores_only_a_reference() -> None:
-    clinic = Clinic(*offices(), *visit())
+    clinic = FhirClinic(*offices(), *visit())
     written = await clinic.update("visit", "a", doctor_name="Лекарев П.")
     expected = {"actor": ref("Practitioner/d1") | {"display": "Лекарев П."}, "status": "accepted"}
     assert written["participant"] == [*appointment()["participant"], expected]
@@ -374,7 +374,7 @@ async def test_edited_name_of_an_implied_doctor_stores_only_a_reference() -> Non
 
 async def test_move_to_another_doctor_retains_a_schedule_that_names_no_doctor() -> None:
     own = visit(DOCTOR, ROOM, slot=None, supportingInformation=[ref("Schedule/s1")])[-1]
-    clinic = Clinic(*offices(), schedule(1, "Location/r1"), own)
+    clinic = FhirClinic(*offices(), schedule(1, "Location/r1"), own)
     await clinic.update("visit", "a", doctor_snils=DOCTORS[2])
     fields = await clinic.fields("visit", "a")
     assert (fields["doctor_snils"], fields["schedule_id"], fields["room"]) == (DOCTORS[2], "s1", "211")

@@ -20,7 +20,7 @@ from support.memory.fhir_clinic import (
     DOCTOR,
     MAPPINGS,
     OTHER_POLICY,
-    Clinic,
+    FhirClinic,
     appointment,
     coverage,
     directory,
@@ -45,7 +45,7 @@ async def test_update_changes_the_current_entries_and_nothing_else() -> None:
         generalPractitioner=[ref("Practitioner/doctor")],
         managingOrganization=ref("Organization/clinic"),
     )
-    clinic = Clinic(*directory(), stored)
+    clinic = FhirClinic(*directory(), stored)
     written = await clinic.update("policy", "p", last_name="Новикова", phone="+79110000009", snils=DOCTOR)
     assert written == stored | {
         "identifier": [*stored["identifier"], {"system": SNILS, "value": DOCTOR}],
@@ -61,7 +61,7 @@ async def test_update_changes_the_current_entries_and_nothing_else() -> None:
 
 
 async def test_policy_from_a_coverage_is_not_copied_into_the_patient() -> None:
-    clinic = Clinic(patient(identifier=None), coverage())
+    clinic = FhirClinic(patient(identifier=None), coverage())
     assert await clinic.update("policy", "p", sex="male") == patient(identifier=None, gender="male")
     with pytest.raises(Refused) as caught:
         await clinic.update("policy", "p", policy_type="old")
@@ -69,7 +69,7 @@ async def test_policy_from_a_coverage_is_not_copied_into_the_patient() -> None:
 
 
 async def test_n3_profile_writes_its_identifiers_and_reads_them_back() -> None:
-    clinic = Clinic(file=shipped("fhir-n3"), client_secret="token")
+    clinic = FhirClinic(file=shipped("fhir-n3"), client_secret="token")
     fields = {rule.name: rule.example for rule in MAPPINGS["policy"].rule.fields} | {"insurer_name": None}
     created = await clinic.create("policy", fields)
     systems = [identifier["system"] for identifier in clinic.server.written[0]["identifier"]]
@@ -79,7 +79,7 @@ async def test_n3_profile_writes_its_identifiers_and_reads_them_back() -> None:
 
 @pytest.mark.parametrize("schedule", ["grid", None])
 async def test_booking_reserves_its_slot_and_cancelling_frees_it(schedule: str | None) -> None:
-    clinic = Clinic(*directory(), patient(), slot())
+    clinic = FhirClinic(*directory(), patient(), slot())
     booking = BOOKING | {"schedule_id": schedule}
     visit = await clinic.create("visit", booking)
     assert (await clinic.create("visit", booking)).ref == visit.ref  # a retry finds its own reservation
@@ -93,7 +93,7 @@ async def test_booking_reserves_its_slot_and_cancelling_frees_it(schedule: str |
 
 @pytest.mark.parametrize("rival", ["race", "appointment on a free slot"])
 async def test_slot_taken_by_front_desk_is_rejected(rival: str) -> None:
-    clinic = Clinic(*directory(), patient(), slot())
+    clinic = FhirClinic(*directory(), patient(), slot())
     if rival == "race":
         clinic.server.before = lambda r: clinic.put(slot(status="busy")) if r.method == "PUT" else None
     else:
@@ -104,7 +104,7 @@ async def test_slot_taken_by_front_desk_is_rejected(rival: str) -> None:
 
 
 async def test_rejected_appointment_releases_its_slot_and_reports_the_reason() -> None:
-    clinic = Clinic(*directory(), patient(), slot())
+    clinic = FhirClinic(*directory(), patient(), slot())
     server = clinic.server
     server.before = lambda r: (
         server.reject(422, "Нужно направление") if r.url.endswith("/Appointment") else None
@@ -115,7 +115,7 @@ async def test_rejected_appointment_releases_its_slot_and_reports_the_reason() -
 
 
 async def test_update_of_an_appointment_adds_nothing_from_its_slot() -> None:
-    clinic = Clinic(*directory(), patient(), slot(status="busy"), appointment())
+    clinic = FhirClinic(*directory(), patient(), slot(status="busy"), appointment())
     assert await clinic.update("visit", "a", comment="Опоздаю") == appointment(comment=OWN_COMMENT)
 
 
@@ -123,7 +123,7 @@ async def test_citizen_sees_instructions_and_their_own_comment_but_no_staff_note
     forms = [{"text": "Терапия"}, {"coding": [{"display": "Телемедицина"}]}]
     notes = "Конфликтный пациент"
     stored = appointment(serviceType=forms, patientInstruction="https://video.example/17", comment=notes)
-    clinic = Clinic(*directory(), patient(), slot(status="busy"), stored)
+    clinic = FhirClinic(*directory(), patient(), slot(status="busy"), stored)
     names = ("visit_form", "patient_instructions", "comment")
     shown = ["Терапия; Телемедицина", "https://video.example/17", None]
     assert [*map((await clinic.fields("visit", "a")).get, names)] == shown
@@ -135,13 +135,13 @@ async def test_citizen_sees_instructions_and_their_own_comment_but_no_staff_note
 
 
 async def test_comment_of_a_new_booking_is_read_back() -> None:
-    clinic = Clinic(*directory(), patient(), slot())
+    clinic = FhirClinic(*directory(), patient(), slot())
     created = await clinic.create("visit", BOOKING | {"comment": "Опоздаю"})
     assert (await clinic.fields("visit", created.ref))["comment"] == "Опоздаю"
 
 
 async def test_version_conflict_is_recognized_without_its_message() -> None:
-    clinic = Clinic(patient())
+    clinic = FhirClinic(patient())
     clinic.server.before = lambda request: clinic.put(patient()) if request.method == "PUT" else None
     with pytest.raises(Stale):
         await clinic.update("policy", "p", sex="male")
@@ -156,7 +156,7 @@ async def test_smart_login_is_configured_by_extending_the_shipped_file(
     token_url = f"{BASE}/auth/token"
     secret = key.as_pem(private=True).decode()
     file = find_system("fhir-r4", tmp_path)
-    clinic = Clinic(patient(), file=file, client_id="medmost", client_secret=secret, token_url=token_url)
+    clinic = FhirClinic(patient(), file=file, client_id="medmost", client_secret=secret, token_url=token_url)
 
     def authorize(request: HttpRequest) -> HttpResponse | None:
         if request.url != token_url:

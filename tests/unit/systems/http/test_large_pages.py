@@ -26,7 +26,7 @@ from medmost.systems.contract import System, no_records, reading
 from medmost.systems.http.record_filter import StreamingRecordFilter
 from medmost.systems.http.transport import HttpRequest, HttpResponse, ResponseTooLarge
 from medmost.systems.settings import EmiasSettings
-from support.memory.fhir_clinic import MAPPINGS, Clinic, directory
+from support.memory.fhir_clinic import MAPPINGS, FhirClinic, directory
 
 pytestmark = pytest.mark.slow
 
@@ -166,7 +166,7 @@ def size_limited(handle: Callable[[HttpRequest], HttpResponse]) -> Callable[[Htt
 
 async def test_large_fhir_bundle_is_requested_in_halves(monkeypatch: pytest.MonkeyPatch) -> None:
     clinics = [directory()[0] | {"id": str(n), "alias": ["x" * 30_000]} for n in range(10)]
-    clinic = Clinic(*clinics)
+    clinic = FhirClinic(*clinics)
     monkeypatch.setattr(clinic.server, "_handle", size_limited(clinic.server._handle))
     assert len(await list_records(clinic.system, "organization")) == 10
 
@@ -175,7 +175,7 @@ async def test_deep_fhir_resource_is_held() -> None:
     extension: list[Any] = []
     for _ in range(60):
         extension = [{"url": "urn:example", "extension": extension}]
-    clinic = Clinic(directory()[0] | {"extension": extension})
+    clinic = FhirClinic(directory()[0] | {"extension": extension})
     (record,) = (await list_records(clinic.system, "organization")).values()
     reading = MAPPINGS["organization"].read(Side.EMIAS, record.doc or {})
     assert [problem.reason for problem in reading.problems] == ["too_deep"]

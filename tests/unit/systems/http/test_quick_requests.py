@@ -13,7 +13,7 @@ from medmost.systems.error_mapping import TimedOut
 from medmost.systems.http.limits import CallLimits, gather_requests, request_purpose
 from medmost.systems.http.page_sizes import PageSizes, PageTimeout
 from support.clocks import ManualSystemClock
-from support.memory.fhir_clinic import Clinic, observation, patient, report
+from support.memory.fhir_clinic import FhirClinic, observation, patient, report
 
 
 async def test_quick_request_fails_instead_of_waiting_for_a_slot():
@@ -77,7 +77,7 @@ def test_quick_read_leaves_a_clock_jump_to_the_next_cycle():
 
 
 async def test_fhir_cycle_and_quick_reads_do_not_share_their_version_caches():
-    clinic = Clinic(patient(), overlap=1800.0)
+    clinic = FhirClinic(patient(), overlap=1800.0)
     system = clinic.system
 
     async def refs(pages):

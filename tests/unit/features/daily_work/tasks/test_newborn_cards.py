@@ -45,7 +45,7 @@ async def test_mother_and_child_get_their_own_records(tmp_path) -> None:
     clock = ManualClock()
     connector_clock = MachineClock()
     connector_clock.now = lambda: datetime.fromtimestamp(clock.at, UTC)
-    server = fhir.Clinic(fhir.patient(), *fhir.directory(), clock=connector_clock)
+    server = fhir.FhirClinic(fhir.patient(), *fhir.directory(), clock=connector_clock)
     clock.at = server.server.now.timestamp()
 
     def report(name, patient):

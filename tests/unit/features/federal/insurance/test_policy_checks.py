@@ -49,7 +49,7 @@ def record(kind: str, side: Side, **changes: Any) -> dict[str, Any]:
 
 
 @dataclass
-class Clinic:
+class InsuredClinic:
     """A test application with a fake registry and a manual clock."""
 
     backend: MemoryEnv
@@ -82,7 +82,7 @@ class Clinic:
 
 
 @asynccontextmanager
-async def clinic(directory: Path, *linked: str, **options: Any) -> AsyncIterator[Clinic]:
+async def clinic(directory: Path, *linked: str, **options: Any) -> AsyncIterator[InsuredClinic]:
     """Yield a clinic in which Anna and Boris have policies in EMIAS. The policies in `linked` are linked."""
     clock = ManualClock()
     register = Register()
@@ -95,7 +95,7 @@ async def clinic(directory: Path, *linked: str, **options: Any) -> AsyncIterator
             every=CHECK_INTERVAL,
             per_minute=60,
         )
-        test_clinic = Clinic(env, register, checker, clock)
+        test_clinic = InsuredClinic(env, register, checker, clock)
         test_clinic.policy(ANNA)
         test_clinic.policy(BORIS, first_name="Борис", snils="08765430300", birth_date="1990-07-01")
         await env.synchronize()
@@ -500,7 +500,7 @@ async def test_registry_does_not_affect_the_synchronized_records(tmp_path: Path,
     assert final_records[0] == final_records[1]
 
 
-def _random_edit(env: Clinic, rng: random.Random) -> None:
+def _random_edit(env: InsuredClinic, rng: random.Random) -> None:
     """Make a random change in one of the systems."""
     emias = env.backend.emias
     gosuslugi = env.backend.gosuslugi

@@ -278,6 +278,32 @@ async def test_document_that_was_already_sent_gets_no_second_version(tmp_path) -
         assert await app.states("result") == {"level": 2}
 
 
+@pytest.mark.parametrize("has_arrived", [False, True])
+async def test_request_without_a_response_is_not_repeated_with_a_shared_note(tmp_path, has_arrived) -> None:
+    register = Register()
+    async with released(clinic_with("shared", "own", "withheld"), tmp_path, register) as (app, upgrade):
+        register.drops_responses = True
+        register.has_fault = lambda name: name == "card forgotten" and not has_arrived
+        await sign_all(app, tmp_path)
+        assert await app.database.read(documents.count) == {DocumentState.SENT: 3}
+        register.drops_responses = False
+        register.has_fault = lambda _: False
+        review = await upgrade()
+        for _ in range(3):
+            await review.run_for_command()
+            for _ in range(3):  # deliveries are retried sooner than the review
+                app.context.clock.skipped_seconds += 600
+                await deliver(app)
+                await register.work()
+        (unsigned,) = await waiting(app)
+        assert SECRET not in unsigned.contents.file.decode()
+        await sign_all(app, tmp_path)
+        await register.work()
+        files = [file.decode() for file in register.registered.values()]
+        assert sorted(SECRET in file for file in files) == [False, False, True]  # the report's own specimen
+        assert (await app.states("result"), await progress(app)) == ({"level": 3, "withheld": 1}, None)
+
+
 async def test_document_whose_registration_is_unconfirmed_is_listed(tmp_path) -> None:
     async with released(clinic_with("panel"), tmp_path, Register()) as (app, upgrade):
         await sign_all(app, tmp_path)

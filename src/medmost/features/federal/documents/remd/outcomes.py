@@ -24,13 +24,14 @@ from medmost.features.federal.documents.remd.client import (
 )
 from medmost.store.channels import documents, policy_checks
 from medmost.store.channels.documents import StoredDocument
+from medmost.store.controls import result_review
 from medmost.store.database import Database
 from medmost.store.history import journal
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.authorization import Access, authorize, served_visibility
 from medmost.sync.pairs.context import Context
-from medmost.sync.pairs.disclosures import discloses_note
+from medmost.sync.pairs.disclosures import discloses_note, has_unreviewed_note
 from medmost.sync.pairs.working_set import WorkingSet
 from medmost.systems.contract import Page, Write
 
@@ -75,6 +76,19 @@ def unmark_sent(tx: Transaction, context: Context, document: StoredDocument) -> 
     current = documents.by_id(tx, context.cipher, document.id)
     if current is not None and current.state is DocumentState.SENT:
         _transition(tx, context, current, document.state, current.contents)
+
+
+def return_for_review(tx: Transaction, context: Context, document: StoredDocument) -> bool:
+    """Treat a document that РЭМД lacks as unsent if its note needs a review (rule: own-notes-only).
+
+    The review skips a sent document, so it has to read the result again. Return whether it will.
+    """
+    row = context.load_pairs(tx, [document.pair]).get(document.pair)
+    if row is None or not has_unreviewed_note(context, row.pair):
+        return False
+    unmark_sent(tx, context, msgspec.structs.replace(document, state=DocumentState.SIGNED))
+    result_review.add_rereads(tx, [document.pair], result_review.Position())
+    return True
 
 
 def store_response(

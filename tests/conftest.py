@@ -16,6 +16,7 @@ from pathlib import Path
 import pytest
 from hatch_build import compile_catalogs
 
+from medmost.i18n.system_titles import set_system_titles
 from services import brokers
 from support import suites
 from support.databases import FreshDatabase, databases
@@ -132,6 +133,13 @@ def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
 def pytest_sessionfinish(session: pytest.Session) -> None:
     if not hasattr(session.config, "workerinput"):
         brokers.end()
+
+
+@pytest.fixture(scope="module", autouse=True)
+def _default_texts() -> None:
+    """Undo the system titles and the language that an earlier file has set for the whole process."""
+    set_system_titles({})
+    _use_default_language()
 
 
 @pytest.fixture

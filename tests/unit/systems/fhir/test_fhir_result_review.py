@@ -271,8 +271,14 @@ async def test_document_that_was_already_sent_gets_no_second_version(tmp_path) -
     register = Register()
     async with released(clinic, tmp_path, register) as (app, upgrade):
         await sign_all(app, tmp_path)
-        await (await upgrade()).run_for_command()
+        messages = {uid: message for uid, (message, _) in register.cards.items()}
+        register.silent = True  # REMD fetches the files before the upgrade, and reports after the review
         await register.work()
+        review = await upgrade()
+        await review.run_for_command()
+        for uid, message in messages.items():
+            await register.send_result(uid, message)
+        await review.run_for_command()
         await verify(clinic, app, "result")
         assert await app.database.read(documents.count) == {DocumentState.REGISTERED: 2}
         assert await app.states("result") == {"level": 2}
@@ -302,6 +308,66 @@ async def test_request_without_a_response_is_not_repeated_with_a_shared_note(tmp
         files = [file.decode() for file in register.registered.values()]
         assert sorted(SECRET in file for file in files) == [False, False, True]  # the report's own specimen
         assert (await app.states("result"), await progress(app)) == ({"level": 3, "withheld": 1}, None)
+
+
+async def retry_for_hours(app, review: ResultReview, register: Register) -> None:
+    for _ in range(3):
+        await review.run_for_command()
+        for _ in range(3):
+            app.context.clock.skipped_seconds += 1200
+            await deliver(app)
+            await register.work()
+
+
+@pytest.mark.parametrize("is_reviewed", [False, True])
+async def test_accepted_request_gets_no_file_until_its_note_is_reviewed(tmp_path, is_reviewed) -> None:
+    register = Register()
+    async with released(clinic_with("shared", "own", "withheld"), tmp_path, register) as (app, upgrade):
+        await sign_all(app, tmp_path)
+        review = await upgrade()
+        if is_reviewed:
+            await review.run_for_command()
+        await register.work()
+        assert len(register.registered) == 1
+        await retry_for_hours(app, review, register)
+        (unsigned,) = await waiting(app)  # the report with its own specimen keeps its signature
+        assert SECRET not in unsigned.contents.file.decode()
+        await sign_all(app, tmp_path)
+        await register.work()
+        assert sorted(SECRET in file.decode() for file in register.latest().values()) == [False, False, True]
+        assert (await app.states("result"), await progress(app)) == ({"level": 3, "withheld": 1}, None)
+
+
+async def test_registered_document_that_no_search_finds_is_listed_and_not_replaced(tmp_path) -> None:
+    register = Register()
+    async with released(clinic_with("shared", "withheld"), tmp_path, register) as (app, upgrade):
+        register.drops_responses = register.silent = True
+        await sign_all(app, tmp_path)
+        await register.work()
+        register.drops_responses = register.silent = register.searches = False
+        await retry_for_hours(app, await upgrade(), register)
+        assert await app.database.read(documents.count) == {DocumentState.REGISTERED: 2}
+        (row,) = (await list_disclosed(app_of(app, tmp_path), ListDisclosed())).rows
+        assert [uid for uid in register.registered if not await register.file(uid)] == [row.uid]
+        assert (await app.states("result"), await progress(app)) == ({"level": 2, "withheld": 1}, None)
+
+
+@pytest.mark.parametrize("is_reviewed", [False, True])
+async def test_lost_create_is_not_repeated_with_a_shared_note(tmp_path, is_reviewed) -> None:
+    clinic = clinic_with("withheld")
+    async with released(clinic, tmp_path) as (app, upgrade):
+        app.gosuslugi.drop_requests()
+        clinic.put(signed_report("Observation/o", specimen=[ref("Specimen/tube")], id="shared"))
+        await deliver(app)
+        assert sorted(copies(app)) == ["r"]
+        review = await upgrade()
+        for step in range(4):
+            if is_reviewed or step:
+                await review.run_for_command()
+            app.context.clock.skipped_seconds += 600
+            await app.engine.deliverers[Side.GOSUSLUGI]._run_once()
+            assert SECRET not in str(copies(app))
+        assert (len(app.gosuslugi.refs("result")), await progress(app)) == (2, None)
 
 
 async def test_document_whose_registration_is_unconfirmed_is_listed(tmp_path) -> None:

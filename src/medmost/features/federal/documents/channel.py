@@ -231,10 +231,6 @@ class RemdChannel:
                 await self._database.write(update_key)
             return _wait_for_registry(remaining_seconds, outdated=outdated)
         response = await registration.find_document(document) if unconfirmed else None
-        if unconfirmed and response is None:
-            to_review = partial(outcomes.return_for_review, context=self._context, document=document)
-            if await self._database.write(to_review):
-                return Unready(WaitReason.REVIEW, 1.0)
         if response is None:
             reserve_attempt = partial(
                 blocked_organizations.reserve_probe,

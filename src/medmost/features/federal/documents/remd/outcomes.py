@@ -78,19 +78,6 @@ def unmark_sent(tx: Transaction, context: Context, document: StoredDocument) -> 
         _transition(tx, context, current, document.state, current.contents)
 
 
-def return_for_review(tx: Transaction, context: Context, document: StoredDocument) -> bool:
-    """Treat a document that РЭМД lacks as unsent if its note needs a review (rule: own-notes-only).
-
-    The review skips a sent document, so it has to read the result again. Return whether it will.
-    """
-    row = context.load_pairs(tx, [document.pair]).get(document.pair)
-    if row is None or not has_unreviewed_note(context, row.pair):
-        return False
-    unmark_sent(tx, context, msgspec.structs.replace(document, state=DocumentState.SIGNED))
-    result_review.add_rereads(tx, [document.pair], result_review.Position())
-    return True
-
-
 def store_response(
     tx: Transaction, context: Context, document: StoredDocument, response: RemdResponse
 ) -> StoredDocument | None:
@@ -128,7 +115,17 @@ def store_response(
     updated = _transition(tx, context, current, _STATES[response.what], contents)
     entry = {"act": f"document.{response.what}", "document": document.id}
     journal.append(tx, context.writer, updated.changed_at, entry, [document.pair])
+    _resume_review(tx, context, document)
     return updated
+
+
+def _resume_review(tx: Transaction, context: Context, document: StoredDocument) -> None:
+    """Have a result read again if the review has skipped it as sent (rule: own-notes-only)."""
+    if document.kind not in context.normalized_kinds:
+        return
+    row = context.load_pairs(tx, [document.pair]).get(document.pair)
+    if row is not None and has_unreviewed_note(context, row.pair):
+        result_review.add_rereads(tx, [document.pair], result_review.Position())
 
 
 def _transition(
@@ -167,6 +164,8 @@ def can_serve_file(tx: Transaction, context: Context, document: StoredDocument) 
         and authorize(work, document.patient) is Access.ALLOWED
         # Release 0.10.0 may have put a note about a withheld test into the file (rule: own-notes-only).
         and not discloses_note(work, row, document.contents.record or {})
+        # РЭМД then rejects the request, and the document is reviewed before it is sent again.
+        and not (document.state is DocumentState.SENT and has_unreviewed_note(context, row.pair))
     )
 
 

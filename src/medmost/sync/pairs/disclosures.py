@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from medmost.domain.marks import RESULT, specimen_notes_in
-from medmost.domain.record import Doc, Pair, Sent, Side
+from medmost.domain.record import Doc, Fields, Pair, Side
 from medmost.mapping.clinical_parts import ADDED
 from medmost.mapping.hiv_names import names_hiv
 from medmost.mapping.restrictions import covers_hiv, names_of_tests
@@ -41,11 +41,11 @@ def awaits_note_review(work: WorkingSet, pair: Pair) -> bool:
     return has_unreviewed_note(work.context, pair) and not documents.is_unconfirmed(work.tx, pair.id)
 
 
-def may_repeat_note(context: Context, pair: Pair, sent: Sent) -> bool:
+def may_repeat_note(context: Context, pair: Pair, written: Fields | None) -> bool:
     """Return whether an unconfirmed write has a note on a specimen that is unreviewed or no longer shown."""
     if pair.kind not in context.normalized_kinds:
         return False
-    is_hidden = not specimen_notes_in(sent.source) <= specimen_notes_in(pair.emias.current)
+    is_hidden = not specimen_notes_in(written) <= specimen_notes_in(pair.emias.current)
     return is_hidden or has_unreviewed_note(context, pair)
 
 

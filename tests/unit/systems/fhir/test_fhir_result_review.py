@@ -338,6 +338,22 @@ async def test_accepted_request_gets_no_file_until_its_note_is_reviewed(tmp_path
         assert (await app.states("result"), await progress(app)) == ({"level": 3, "withheld": 1}, None)
 
 
+async def test_sent_document_gets_no_file_if_an_edit_has_hidden_its_note(tmp_path) -> None:
+    clinic = clinic_with("shared", "withheld")
+    register = Register()
+    async with released(clinic, tmp_path, register) as (app, upgrade):
+        await sign_all(app, tmp_path)
+        review = await upgrade()
+        clinic.put(clinic.server.records["DiagnosticReport"]["shared"] | {"conclusion": "Норма"})
+        await app.synchronize()  # before the review has read the withheld result
+        await register.work()
+        await retry_for_hours(app, review, register)
+        await sign_all(app, tmp_path)
+        await register.work()
+        assert [SECRET in file.decode() for file in register.registered.values()] == [False, False]
+        assert await app.states("result") == {"level": 2, "withheld": 1}
+
+
 async def test_registered_document_that_no_search_finds_is_listed_and_not_replaced(tmp_path) -> None:
     register = Register()
     async with released(clinic_with("shared", "withheld"), tmp_path, register) as (app, upgrade):

@@ -31,7 +31,7 @@ from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.authorization import Access, authorize, served_visibility
 from medmost.sync.pairs.context import Context
-from medmost.sync.pairs.disclosures import discloses_note, has_unreviewed_note
+from medmost.sync.pairs.disclosures import discloses_note, has_unreviewed_note, may_repeat_note
 from medmost.sync.pairs.working_set import WorkingSet
 from medmost.systems.contract import Page, Write
 
@@ -165,8 +165,16 @@ def can_serve_file(tx: Transaction, context: Context, document: StoredDocument) 
         # Release 0.10.0 may have put a note about a withheld test into the file (rule: own-notes-only).
         and not discloses_note(work, row, document.contents.record or {})
         # РЭМД then rejects the request, and the document is reviewed before it is sent again.
-        and not (document.state is DocumentState.SENT and has_unreviewed_note(context, row.pair))
+        and not _would_register_note(context, document, row)
     )
+
+
+def _would_register_note(context: Context, document: StoredDocument, row: PairRow) -> bool:
+    """Return whether a sent document has a note on a specimen that is unreviewed or no longer shown."""
+    if document.state is not DocumentState.SENT or document.kind not in context.normalized_kinds:
+        return False
+    written = context.mappings[document.kind].read(Side.GOSUSLUGI, document.contents.record or {}).fields
+    return may_repeat_note(context, row.pair, written)
 
 
 def can_submit(tx: Transaction, context: Context, document: StoredDocument) -> bool:

@@ -72,10 +72,8 @@ class HealthySite(Site):
     def _loops(self, stop):
         yield from super()._loops(stop)
         for job in job_table(self.app, operation_runner(self.app), stop, ALL):
-            is_periodic = job.every and not callable(job.every)
-            yield run_job(
-                self.app, replace(job, every=max(job.every, IDLE_SECONDS)) if is_periodic else job, stop
-            )
+            slower = replace(job, every=max(job.every, IDLE_SECONDS)) if job.every else job
+            yield run_job(self.app, slower, stop)
 
     def excuse_skipped_hours(self):
         self.patch.setattr("medmost.sync.engine.schedule.FRESHNESS_TARGET_SECONDS", 2 * DAY)

@@ -227,9 +227,7 @@ class Installation:
         yield app.engine.run(stop, ALL)
         for job in job_table(app, operation_runner(app), stop, ALL):
             if job.name.endswith(self.jobs):
-                yield run_job(
-                    app, replace(job, every=job.every if callable(job.every) else max(job.every, 10)), stop
-                )
+                yield run_job(app, replace(job, every=max(job.every, 10)), stop)
 
     async def operate(self, name, **arguments):
         """Return the exit code and the JSON response of an operation."""

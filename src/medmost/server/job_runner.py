@@ -27,7 +27,8 @@ class Job:
     """A step that is repeated until the process stops.
 
     Attributes:
-        every: The pause after each step in seconds, or a function that returns it.
+        every: The usual pause after each step, in seconds.
+        busy_delay: Returns the pause while the job has a backlog, and None otherwise.
         roles: The job runs in a process with any of these roles, or in every process if there are none.
         lease: The name of a lease, if only one process at a time may run the job.
         needs: The system that the step calls. The job pauses during its outages and maintenance windows.
@@ -37,7 +38,8 @@ class Job:
 
     step: Callable[[], Awaitable[object]]
     _: KW_ONLY
-    every: float | Callable[[], float]
+    every: float
+    busy_delay: Callable[[], float | None] | None = None
     roles: Collection[str] = ()
     lease: str = ""
     needs: Side | None = None
@@ -101,4 +103,5 @@ async def _may_run(app: App, job: Job) -> bool:
 
 
 def _interval(job: Job) -> float:
-    return job.every() if callable(job.every) else job.every
+    delay = job.busy_delay() if job.busy_delay else None
+    return job.every if delay is None else delay

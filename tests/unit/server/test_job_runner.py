@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from functools import partial
 from types import SimpleNamespace
 
 import pytest
@@ -43,13 +44,13 @@ async def steps_in_three_rounds(app, error=None, **options):
         if len(steps) == 1 and error is not None:
             raise error
 
-    def every():
+    def busy_delay():
         rounds.append(None)
         if len(rounds) == 3:
             stop.set()
         return 0
 
-    await run_job(app, Job(step, every=every, **options), stop)
+    await run_job(app, Job(step, every=3600, busy_delay=busy_delay, **options), stop)
     return len(steps)
 
 
@@ -60,6 +61,23 @@ async def steps_in_three_rounds(app, error=None, **options):
 async def test_job_runs_only_with_its_lease_and_its_system(state, steps):
     assert await steps_in_three_rounds(process(**state), lease="test", needs=Side.EMIAS) == steps
     assert await steps_in_three_rounds(process(**state)) == 3
+
+
+async def test_usual_pause_returns_when_the_backlog_ends(monkeypatch):
+    stop = asyncio.Event()
+    delays = [0.5, 0, None]
+    pauses = []
+
+    async def sleep(_, seconds):
+        pauses.append(seconds)
+        if not delays:
+            stop.set()
+
+    monkeypatch.setattr("medmost.server.job_runner.sleep_unless_stopped", sleep)
+    await run_job(
+        process(), Job(partial(asyncio.sleep, 0), every=30, busy_delay=partial(delays.pop, 0)), stop
+    )
+    assert pauses == [0.5, 0, 30]
 
 
 async def test_temporary_errors_and_rejections_by_a_system_are_retried():

@@ -51,13 +51,13 @@ class ResultReview:
         self._is_scanning = True
         self._is_reading = False
 
-    def scan_delay(self) -> float:
-        return PAUSE_SECONDS if self._is_scanning else IDLE_SECONDS
+    def scan_delay(self) -> float | None:
+        return PAUSE_SECONDS if self._is_scanning else None
 
-    def read_delay(self) -> float:
+    def read_delay(self) -> float | None:
         if self._is_reading:
             return PAUSE_SECONDS
-        return SCAN_POLL_SECONDS if self._is_scanning else IDLE_SECONDS
+        return SCAN_POLL_SECONDS if self._is_scanning else None
 
     async def scan_page(self) -> bool:
         is_pending = await self._database.read(result_review.position) is not None

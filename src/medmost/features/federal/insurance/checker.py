@@ -162,10 +162,10 @@ class PolicyChecker:
             lambda tx: apply_response(tx, self._context, request_id, response, self._check_interval)
         )
 
-    def next_delay(self) -> float:
-        """Return the delay before the next query, in seconds."""
+    def next_delay(self) -> float | None:
+        """Return the delay before the next query in seconds, or None if no query is due."""
         if self._is_idle:
-            return IDLE_POLL_SECONDS
+            return None
         return min(self._base_delay_seconds * 2.0 ** min(self._failures, 20), MAX_BACKOFF_SECONDS)
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import sqlite3
+import time
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, closing
 from dataclasses import dataclass
@@ -131,7 +132,14 @@ class BrowserEnv:
             _, rows = await try_operation(self.systems, "dead.list")
             return [str(row["id"]) for row in rows] if len(rows) == len(citizens) else None
 
+        async def is_next_attempt_postponed() -> bool:
+            """A failed update is still retried, and would succeed before the operator acts."""
+            with closing(sqlite3.connect(self.systems.folder / "state.db", timeout=10)) as state, state:
+                query = "UPDATE delivery SET not_before = ? WHERE state = 'waiting'"
+                return state.execute(query, (time.time() + 600,)).rowcount == len(citizens)
+
         ids = await until(failed_ids, "dead deliveries", WITHIN)
+        await until(is_next_attempt_postponed, "the end of the current attempts", WITHIN)
         await self.systems.faults("gosuslugi")
         return ids
 

@@ -23,10 +23,10 @@ from support.memory.tasks import BAD_CODE, BAD_TIME, NORTH, deliver, edit_result
 pytestmark = MARKS
 
 
-async def make_untidy(env: ConsoleEnv) -> None:
+async def make_untidy(env: ConsoleEnv, clock: ManualClock) -> None:
     """Create records with every problem that the overview counts, among others that it must not list."""
     backend = env.backend
-    clinic = Clinic(backend, ManualClock())
+    clinic = Clinic(backend, clock)
     await env.create_conflicts(2)
     first = backend.emias.refs("policy")[0], backend.gosuslugi.refs("policy")[0]
     backend.emias.edit("policy", first[0], firstName="Ульяна")  # a second conflict of the same record
@@ -60,8 +60,9 @@ async def make_untidy(env: ConsoleEnv) -> None:
 @pytest_asyncio.fixture(loop_scope="session", scope="module")
 async def env(tmp_path_factory: Any) -> AsyncIterator[ConsoleEnv]:
     directory: Path = tmp_path_factory.mktemp("counts")
-    async with console_env(directory) as env:
-        await make_untidy(env)
+    clock = ManualClock()  # in real time, a slow machine would retry the failing correction before the pause
+    async with console_env(directory, clock=clock) as env:
+        await make_untidy(env, clock)
         yield env
 
 

@@ -41,12 +41,13 @@ from medmost.features.federal.documents.drafts import DraftBuilder
 from medmost.metrics import Metrics
 from medmost.server.http import serve
 from medmost.server.run import console_ports
+from medmost.store.clock import StoreClock
 from medmost.store.database import Database
 from medmost.store.history.throughput import Throughput
 from medmost.systems.settings import EmiasSettings, GosuslugiSettings
 from support.console.shared_routes import share_routes
 from support.console.users import add_accounts, csrf, sign_in
-from support.memory.app import MASTER_KEY, MemoryEnv, memory_env
+from support.memory.app import MASTER_KEY, MemoryEnv, SkippingClock, memory_env
 from support.memory.systems import MemorySystem
 
 share_routes()
@@ -173,6 +174,7 @@ async def console_env(
     undo_seconds: int = 0,
     systems: dict[Side, MemorySystem] | None = None,
     database: Database | None = None,
+    clock: StoreClock | None = None,
     **settings: Any,
 ) -> AsyncIterator[ConsoleEnv]:
     """Start a console server and yield its environment.
@@ -185,9 +187,10 @@ async def console_env(
         undo_seconds: How long a decision can be undone.
         systems: The systems of a previous `console_env`, to simulate a restart.
         database: An open database to use instead of a file.
+        clock: The clock of the engine and both systems. By default, it shows the real time.
         settings: Configuration sections to override.
     """
-    async with memory_env(folder, systems=systems, database=database) as env:
+    async with memory_env(folder, systems=systems, database=database, clock=clock or SkippingClock()) as env:
         if people:
             env.populate(people, seed, today)
             await env.synchronize()

@@ -66,6 +66,7 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
 
     A long file that started last would occupy one worker while the others are idle.
     """
+    suites.mark_release_variants(items)
     suite = _suite(config)
     if suite in {"quick", "rest"}:
         selected = {item for item in items if suites.is_quick(item) == (suite == "quick")}

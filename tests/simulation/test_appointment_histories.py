@@ -29,7 +29,6 @@ from support.memory.clinic import ANNA, FIRST, SECOND, ZOYA
 from support.memory.database import InlineDatabase, empty_database
 from support.memory.faults import rejection
 from support.memory.patients import document, visit
-from support.seeds import seeds
 
 EVENTS = 4 if os.environ.get("MEDMOST_FULL") else 3
 QUIET = {"level", "no_consent", "withheld"}
@@ -154,7 +153,8 @@ async def explore(state, event, failures):
 
 
 @pytest.mark.timeout(3600)
-@pytest.mark.parametrize("first", seeds(["book", "enter"]))
+@pytest.mark.parametrize("first", ["book", "enter"])
+@pytest.mark.ci_variants(first=1)
 async def test_every_short_history_ends_correctly(first):
     failures = []
     count = await explore(await first_state(), first, failures)

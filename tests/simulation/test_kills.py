@@ -5,10 +5,10 @@ from __future__ import annotations
 import pytest
 
 from simulation.kills import ForkingSimulation, Unit, run_unit
-from support.seeds import seeds
 
 
-@pytest.mark.parametrize("fault", seeds(["response lost", "no fault"]))
+@pytest.mark.parametrize("fault", ["response lost", "no fault"])
+@pytest.mark.ci_variants(first=1)
 def test_process_recovers_from_any_crash_point(fault: str) -> None:
     result = run_unit(Unit("visits", 0, fault), every=251, every_effect=17)
     assert sum(result.crash_points.values()) > 15

@@ -15,7 +15,6 @@ import pytest
 
 from simulation.lasting_gateway import Condition
 from simulation.lasting_installation import installation
-from support.seeds import seeds
 
 CONNECTORS = ("emias", "file", "fhir", "gosuslugi")
 CONDITIONS = {
@@ -55,7 +54,8 @@ def test_every_job_completes(tmp_path, condition, connector):
     run_every_job(tmp_path, condition, connector)
 
 
-@pytest.mark.parametrize("case", seeds(QUICK_CASES, quick=len(QUICK_IN_CI)), ids="-".join)
+@pytest.mark.parametrize("case", QUICK_CASES, ids="-".join)
+@pytest.mark.ci_variants(first=len(QUICK_IN_CI))
 def test_every_job_completes_with_quick_reads(tmp_path, case):
     run_every_job(tmp_path, *case, quick_seconds=5)
 

@@ -22,7 +22,6 @@ from simulation.runner import silent_plan
 from simulation.silent_oracle import SilentLog, key_of
 from simulation.silent_runs import OLD_SECONDS, SYSTEM, SilentProcess, SilentSimulation
 from simulation.system_model import EPOCH
-from support.seeds import seeds
 
 DAYS = 30 if os.environ.get("MEDMOST_FULL") else 1
 DAY = 86_400.0
@@ -262,10 +261,11 @@ class MonthWithQuickReads(OrdinaryMonth):
 @pytest.mark.timeout(900 * DAYS)
 @pytest.mark.parametrize(
     "month_class",
-    seeds([OrdinaryMonth, LaggingMonth, MonthOfTwentyClinics, MonthWithQuickReads], quick=2),
+    [OrdinaryMonth, LaggingMonth, MonthOfTwentyClinics, MonthWithQuickReads],
     ids=["prompt", "lagging", "twenty", "quick"],
 )
-@pytest.mark.parametrize("daily_bookings", seeds([20, 240]), ids=["small clinic", "large clinic"])
+@pytest.mark.parametrize("daily_bookings", [20, 240], ids=["small clinic", "large clinic"])
+@pytest.mark.ci_variants(first=2)
 def test_ordinary_work_needs_no_operator(monkeypatch, daily_bookings, month_class):
     for module, name in ((engine, "WATCH_SECONDS"), (outages, "PROBE_SECONDS"), (deliver, "IDLE_SECONDS")):
         monkeypatch.setattr(module, name, 60.0)

@@ -5,11 +5,11 @@ from __future__ import annotations
 import pytest
 
 from simulation.runner import run_plan, silent_plan
-from support.seeds import seeds
 
 
 @pytest.mark.full
-@pytest.mark.parametrize("seed", seeds([0, 1, 7, 13]))
+@pytest.mark.parametrize("seed", [0, 1, 7, 13])
+@pytest.mark.ci_variants(first=1)
 def test_every_copy_becomes_correct_and_no_correct_copy_is_removed(tmp_path, seed):
     result = run_plan(silent_plan(seed), tmp_path)
     assert not result.problems

@@ -14,7 +14,6 @@ import pytest
 from simulation.database import memory_directory
 from simulation.faults import CARD_EVENTS, IDENTITY_EVENTS, RESTORE_EVENTS
 from simulation.runner import RunResult, random_plan, run_plan, silent_plan
-from support.seeds import seeds
 
 REGRESSIONS = (5, 11, 13, 1013)
 """Seeds that revealed bugs:
@@ -52,12 +51,14 @@ def test_fault_free_run_converges(directory: Path) -> None:
     assert sum(result.synced.values()) > 80
 
 
-@pytest.mark.parametrize("seed", seeds(REGRESSIONS))
+@pytest.mark.parametrize("seed", REGRESSIONS)
+@pytest.mark.ci_variants(first=1)
 def test_regression_seed_passes(seed: int, directory: Path) -> None:
     assert not run_plan(random_plan(seed), directory).problems
 
 
-@pytest.mark.parametrize("name", seeds(QUICK_READ_PLANS))
+@pytest.mark.parametrize("name", QUICK_READ_PLANS)
+@pytest.mark.ci_variants(first=1)
 def test_invariants_hold_with_quick_reads(name: str, directory: Path) -> None:
     result = run_plan(replace(QUICK_READ_PLANS[name], quick_seconds=5.0), directory)
     assert result.problems == KNOWN_LIMITS.get(name, [])
@@ -77,7 +78,8 @@ def test_link_follows_patient_to_new_policy(new_policy_run: RunResult) -> None:
     assert new_policy_run.faults["new policy"]
 
 
-@pytest.mark.parametrize("seed", seeds(CORRECTION_SEEDS))
+@pytest.mark.parametrize("seed", CORRECTION_SEEDS)
+@pytest.mark.ci_variants(first=1)
 def test_reassigned_record_reaches_correct_patient(seed: int, directory: Path) -> None:
     """If a clinic reassigns a record, no copy remains with the previous patient."""
     kinds = ("policies", ("results", "visits", "vaccinations")[seed % 3])

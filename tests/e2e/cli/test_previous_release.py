@@ -21,7 +21,6 @@ import pytest
 from tools.ports import free_port
 
 from support.e2e.processes import SYSTEMS, Systems, command, until
-from support.seeds import seeds
 
 PREVIOUS_BIN = os.environ.get("MEDMOST_FORMER")
 pytestmark = [
@@ -228,7 +227,8 @@ async def test_previous_release_works_after_rollback(tmp_path: Path) -> None:
         assert after["kinds"]["policy"]["level"] == orjson.loads(before)["kinds"]["policy"]["level"]
 
 
-@pytest.mark.parametrize("release", seeds(["current", "previous"]))
+@pytest.mark.parametrize("release", ["current", "previous"])
+@pytest.mark.ci_variants(first=1)
 async def test_booking_that_medmost_has_ended_is_no_cancellation_after_a_restore(
     tmp_path: Path, release: str
 ) -> None:

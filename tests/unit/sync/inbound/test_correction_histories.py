@@ -13,7 +13,6 @@ from medmost.domain.values.moscow_time import MOSCOW
 from support.memory.app import memory_env
 from support.memory.results import differences, withdraw_consent
 from support.memory.samples import POLICY_NUMBER, document
-from support.seeds import seeds
 
 pytestmark = pytest.mark.slow
 
@@ -90,7 +89,8 @@ class History:
         self.times = []
 
 
-@pytest.mark.parametrize("seed", seeds(range(24), quick=3))
+@pytest.mark.parametrize("seed", range(24))
+@pytest.mark.ci_variants(first=3)
 async def test_mark_appears_exactly_if_the_findings_differ_from_those_last_shown(tmp_path, seed):
     choices = random.Random(seed)
     history = History(choices, lines=choices.sample(LINES, 2))

@@ -10,10 +10,10 @@ from medmost.store.backends.postgresql import PostgresqlDatabase
 from medmost.store.database import Database
 from support.databases import FreshDatabase
 from support.fakes import fer_scenarios
-from support.seeds import seeds
 
 
-@pytest.mark.parametrize("seed", seeds(range(3), quick=1))
+@pytest.mark.parametrize("seed", range(3))
+@pytest.mark.ci_variants(first=1)
 async def test_confirmed_bookings_exist_despite_faults(seed: int) -> None:
     day = await fer_scenarios.run_scenario(seed)
     assert day.errors == [], "\n".join(day.history)
@@ -21,7 +21,8 @@ async def test_confirmed_bookings_exist_despite_faults(seed: int) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", seeds(range(2)))
+@pytest.mark.parametrize("seed", range(2))
+@pytest.mark.ci_variants(first=1)
 async def test_confirmed_bookings_exist_with_two_processes_on_postgresql(
     seed: int, fresh_postgresql: FreshDatabase
 ) -> None:

@@ -10,12 +10,12 @@ from pathlib import Path
 import pytest
 
 from support.documents.scenarios import run_scenario
-from support.seeds import seeds
 
 pytestmark = pytest.mark.slow
 
 
-@pytest.mark.parametrize("seed", seeds([4, 5], quick=1))
+@pytest.mark.parametrize("seed", [4, 5])
+@pytest.mark.ci_variants(first=1)
 async def test_latest_version_is_eventually_registered(tmp_path: Path, seed: int) -> None:
     day = await run_scenario(seed, tmp_path)
     assert day.errors == []

@@ -32,7 +32,6 @@ from medmost.sync.rereads.patient_links import close_link
 from support.databases import FreshDatabase
 from support.fakes.ferzl import Register, person
 from support.memory.app import ManualClock, MemoryEnv, mappings, memory_env
-from support.seeds import seeds
 from support.stored_links import all_links
 
 ANNA = "7756410834123459"
@@ -474,7 +473,8 @@ async def test_erasing_a_patient_deletes_the_check(tmp_path: Path) -> None:
 
 
 # ---------------------------------------------------------------- the registry is only advisory
-@pytest.mark.parametrize("seed", seeds(range(8), quick=2))
+@pytest.mark.parametrize("seed", range(8))
+@pytest.mark.ci_variants(first=2)
 async def test_registry_does_not_affect_the_synchronized_records(tmp_path: Path, seed: int) -> None:
     """Play the same scenario twice: with a registry that returns random responses, and without one."""
     final_records = []

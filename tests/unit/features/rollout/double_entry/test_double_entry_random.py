@@ -9,7 +9,6 @@ import pytest
 
 from medmost.domain.record import Side
 from support.memory.double_entry import Clerks, clerks
-from support.seeds import seeds
 
 pytestmark = pytest.mark.slow
 
@@ -94,7 +93,8 @@ class DataEntryDay:
         await self.sometimes_read()
 
 
-@pytest.mark.parametrize("seed", seeds([1, None]))
+@pytest.mark.parametrize("seed", [1, None])
+@pytest.mark.ci_variants(first=1)
 async def test_every_mistake_is_found_once(tmp_path: Path, seed: int | None) -> None:
     seed = random.SystemRandom().randrange(10**6) if seed is None else seed
     async with clerks(tmp_path) as team:

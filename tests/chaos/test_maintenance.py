@@ -17,6 +17,7 @@ pytestmark = [
 ]
 
 
+@pytest.mark.release
 async def test_maintenance_needs_no_operator(
     tmp_path: Path, record_property: Callable[[str, object], None]
 ) -> None:

@@ -373,6 +373,7 @@ async def test_rabbitmq_uses_the_next_listed_node() -> None:
     ("backlog", "count", "limit"),
     [("history", 1000, 300), ("history", 10_000, 300), ("other kind", 600, 300), ("other kind", 6000, 1000)],
 )
+@pytest.mark.ci_variants(every=5)
 async def test_new_result_overtakes_a_backlog(
     pipeline: QueueHarness, backlog: str, count: int, limit: int
 ) -> None:

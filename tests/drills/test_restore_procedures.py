@@ -135,6 +135,7 @@ CASES = [
 
 
 @pytest.mark.parametrize(("disaster", "clinic"), CASES)
+@pytest.mark.ci_variants(every=2)
 def test_citizens_get_back_what_they_had(tmp_path, disaster, clinic):
     (tmp_path / "medmost").mkdir()
     with RestoreSite.create(tmp_path, clinic) as site:

@@ -99,6 +99,7 @@ def test_pass_lists_only_reports_and_matches_both_estimates(tmp_path, monkeypatc
 
 
 @pytest.mark.parametrize("add", [partial(add_report, values=1), add_standalone])
+@pytest.mark.ci_variants(first=1)
 def test_estimate_fits_small_results(tmp_path, add):
     with installation(tmp_path, "fhir") as site:
         for index in range(98):

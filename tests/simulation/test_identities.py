@@ -48,6 +48,7 @@ def test_no_simulated_person_has_a_name_that_looks_like_a_correction_of_another(
     assert not [pair for pair in combinations(cards, 2) if compare_with_consenter(*pair).answer == "same"]
 
 
+@pytest.mark.release
 def test_links_that_are_never_reviewed_break_both_invariants(
     directory: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -55,6 +56,7 @@ def test_links_that_are_never_reviewed_break_both_invariants(
     assert violates({"wrong-patient", "no-consent"}, directory)
 
 
+@pytest.mark.release
 def test_authorization_by_any_link_is_detected(directory: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     consent = authorization.Consent
     monkeypatch.setattr(
@@ -75,6 +77,7 @@ def test_copy_in_transit_is_removed_if_its_number_changes_hands(directory):
     assert not run_plan(campaign_plan(7035), directory).problems
 
 
+@pytest.mark.release
 def test_misplaced_copy_that_is_never_retracted_is_detected(directory, monkeypatch):
     monkeypatch.setattr("medmost.sync.pairs.replan.is_misplaced", lambda *_: False)
 

@@ -38,11 +38,8 @@ CASES = [
     for connector in CONNECTORS
     if connector == selected or os.environ.get("MEDMOST_FULL")
 ]
-QUICK_IN_CI = [("60 a minute", "file"), ("20% of 503", "fhir")]
-QUICK_CASES = [
-    *QUICK_IN_CI,
-    *(case for case in product(CONDITIONS, ("file", "fhir")) if case not in QUICK_IN_CI),
-]
+QUICK_IN_CI = ("60 a minute", "file")
+QUICK_CASES = [QUICK_IN_CI, *(case for case in product(CONDITIONS, ("file", "fhir")) if case != QUICK_IN_CI)]
 
 
 def backlog(site):
@@ -50,12 +47,13 @@ def backlog(site):
 
 
 @pytest.mark.parametrize(("condition", "connector"), CASES)
+@pytest.mark.ci_variants(every=2)
 def test_every_job_completes(tmp_path, condition, connector):
     run_every_job(tmp_path, condition, connector)
 
 
 @pytest.mark.parametrize("case", QUICK_CASES, ids="-".join)
-@pytest.mark.ci_variants(first=len(QUICK_IN_CI))
+@pytest.mark.ci_variants(first=1)
 def test_every_job_completes_with_quick_reads(tmp_path, case):
     run_every_job(tmp_path, *case, quick_seconds=5)
 

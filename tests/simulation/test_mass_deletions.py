@@ -17,6 +17,7 @@ from simulation.runner import run_plan
 
 @pytest.mark.full
 @pytest.mark.parametrize(("clinics", "held"), [(1, [f"{documents.CLINIC}0"]), (12, [])])
+@pytest.mark.ci_variants(first=1)
 def test_mass_deletion_is_stopped(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, clinics: int, held: list[str]
 ) -> None:

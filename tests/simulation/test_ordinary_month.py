@@ -265,7 +265,7 @@ class MonthWithQuickReads(OrdinaryMonth):
     ids=["prompt", "lagging", "twenty", "quick"],
 )
 @pytest.mark.parametrize("daily_bookings", [20, 240], ids=["small clinic", "large clinic"])
-@pytest.mark.ci_variants(first=2)
+@pytest.mark.ci_variants(first=1)
 def test_ordinary_work_needs_no_operator(monkeypatch, daily_bookings, month_class):
     for module, name in ((engine, "WATCH_SECONDS"), (outages, "PROBE_SECONDS"), (deliver, "IDLE_SECONDS")):
         monkeypatch.setattr(module, name, 60.0)

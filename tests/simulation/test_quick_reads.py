@@ -303,6 +303,7 @@ def test_cycle_cancels_a_quick_read_and_a_failed_cycle_suspends_them(tmp_path):
 
 
 @pytest.mark.parametrize("obstacle", ["pause", "maintenance", "outage", "stopped", "rewind", "lease"])
+@pytest.mark.ci_variants(every=2)
 def test_no_quick_read_of_results_during(tmp_path, obstacle):
     with quick_site(tmp_path, "file") as site:
 

@@ -142,6 +142,7 @@ def test_lists_that_fail_in_quick_succession_share_a_health_check(tmp_path):
         (Condition(error_share=1, error=429), True),
     ],
 )
+@pytest.mark.ci_variants(every=5)
 def test_only_a_cycle_that_a_rate_limit_ends_lengthens_the_polling_interval(tmp_path, condition, is_longer):
     with installation(tmp_path, "fhir") as site:
         site.gateways["emias"].apply(condition)
@@ -208,6 +209,7 @@ def test_every_job_reports_an_unreadable_row(tmp_path):
 
 
 @pytest.mark.parametrize("clinic", ["file", "fhir"])
+@pytest.mark.ci_variants(first=1)
 def test_pass_resumes_after_a_restart_and_loses_no_finding(tmp_path, clinic):
     with installation(tmp_path, clinic) as site:
         names = with_results(site, 60)
@@ -435,6 +437,7 @@ def test_throttled_write_follows_its_guard_read_closely(tmp_path):
 
 
 @pytest.mark.parametrize("has_retry_after", [False, True])
+@pytest.mark.ci_variants(first=1)
 def test_lookups_of_a_backlog_do_not_use_up_every_window(tmp_path, has_retry_after):
     with installation(tmp_path, "fhir") as site:
         names = [site.add_booking() for _ in range(30)]
@@ -465,6 +468,7 @@ def test_record_that_is_always_throttled_delays_no_finding_of_the_list(tmp_path)
 
 
 @pytest.mark.parametrize("status", [502, 503, 504])
+@pytest.mark.ci_variants(first=1)
 def test_migration_that_starts_in_an_outage_ends_soon(tmp_path, status):
     with installation(tmp_path, "file") as site:
         site.gateways["emias"].rule = lambda _: status
@@ -475,6 +479,7 @@ def test_migration_that_starts_in_an_outage_ends_soon(tmp_path, status):
 
 
 @pytest.mark.parametrize("setting", ["", "per_minute = 55"])
+@pytest.mark.ci_variants(first=1)
 def test_visit_that_staff_enter_during_the_wait_is_not_duplicated(tmp_path_factory, setting):
     with installation(tmp_path_factory.mktemp("sample"), "fhir") as site:
         names = [site.add_booking() for _ in range(10)]
@@ -561,6 +566,7 @@ def test_throttled_create_repeats_a_search_that_is_a_minute_old(tmp_path_factory
 
 @pytest.mark.parametrize("count", [1, 3])
 @pytest.mark.parametrize("clinic", ["emias", "file"])
+@pytest.mark.ci_variants(every=3)
 def test_visit_that_staff_enter_after_a_rejected_write_is_not_duplicated(tmp_path_factory, clinic, count):
     with installation(tmp_path_factory.mktemp("sample"), clinic) as site:
         names = [site.add_booking() for _ in range(count)]

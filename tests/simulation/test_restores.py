@@ -24,6 +24,7 @@ KNOWN_LIMITS = {
 
 
 @pytest.mark.parametrize(("event", "seed"), [(SWAP, 9), (SYSTEM_RESTORE, 2), (DATABASE_ROLLBACK, 7)])
+@pytest.mark.ci_variants(first=1)
 def test_no_record_is_lost_duplicated_or_mixed_up(event: str, seed: int, tmp_path: Path) -> None:
     result = run_plan(replace(random_plan(seed), forced_faults=(event,), idle_seconds=60.0), tmp_path)
     assert not result.problems

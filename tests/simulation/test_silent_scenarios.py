@@ -245,6 +245,7 @@ def test_a_deletion_is_sent_when_a_visit_that_was_taken_for_deleted_returns(play
 
 @pytest.mark.parametrize("is_released", [False, True])
 @pytest.mark.parametrize("name", ["cancel", "delete"])
+@pytest.mark.ci_variants(every=3)
 def test_a_booking_that_ends_while_it_is_taken_for_deleted_ends_at_the_clinic(play, name, is_released):
     def script(run):
         run.clinic.denied.add("visits")

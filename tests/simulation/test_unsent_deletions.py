@@ -148,6 +148,7 @@ def move_and_tidy_away(run):
         (delete_while_the_cancellation_fails, 3),
     ],
 )
+@pytest.mark.ci_variants(first=1)
 def test_a_visit_that_returns_is_ended_only_at_the_citizens_request(tmp_path, script, booked):
     run = HiddenVisits(replace(silent_plan(0), idle_seconds=0.0), tmp_path)
     run.per_minute = 60_000

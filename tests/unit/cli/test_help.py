@@ -44,6 +44,7 @@ def test_every_command_has_russian_help() -> None:
 @pytest.mark.parametrize(
     "arguments", [["--lang", "en", "status", "--help"], ["--lang=en", "--help"], ["--help", "--lang", "en"]]
 )
+@pytest.mark.ci_variants(first=1)
 def test_lang_option_applies_to_help(arguments: list[str]) -> None:
     result = subprocess.run(
         [sys.executable, "-m", "medmost.cli.main", *arguments], capture_output=True, text=True, check=True

@@ -15,6 +15,8 @@ from medmost_stand.auth.credentials import generate_credentials
 from medmost_stand.write_config import Addresses, locked, write_config
 from support.older_states import older_state
 
+pytestmark = pytest.mark.slow
+
 PREFLIGHT = (["config", "show"], ["mapping", "check"])
 
 

@@ -49,6 +49,7 @@ def imports_of(*packages: Path) -> list[str]:
 
 
 @pytest.mark.slow
+@pytest.mark.release
 def test_package_works_with_lowest_versions(tmp_path: Path) -> None:
     archive = tmp_path / run(sys.executable, "-c", BUILD_SDIST, tmp_path)
     with tarfile.open(archive) as packed:

@@ -63,6 +63,7 @@ def test_changelog_starts_with_the_reported_version_and_says_where_to_get_each_r
 
 
 @pytest.mark.slow
+@pytest.mark.release
 def test_release_is_reproducible(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     def git(*args: str) -> None:
         subprocess.run(

@@ -94,6 +94,7 @@ def test_refactoring_passes_and_its_unexecuted_lines_are_listed(repository):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("change", PLANTED)
+@pytest.mark.release
 def test_planted_change_is_reported(repository, change):
     name, old, new, shown = PLANTED[change]
     result = compare_with_edit(repository, name, old, new)

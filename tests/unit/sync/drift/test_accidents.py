@@ -75,6 +75,7 @@ async def site_with(folder, labels, system="file"):
     ("system", "form"),
     [("file", "absent"), ("file", "null"), ("file", "empty"), ("fhir", "absent"), ("fhir", "empty")],
 )
+@pytest.mark.ci_variants(every=4)
 async def test_field_that_all_records_lose_and_regain_changes_nothing(tmp_path, system, form, field):
     async with site_with(tmp_path, "NNNNNVVV", system) as site:
         before = site.shown()
@@ -95,6 +96,7 @@ async def test_field_that_all_records_lose_and_regain_changes_nothing(tmp_path, 
     ("labels", "lost", "published"),
     [("V", 1, 1), ("VV", 2, 0), ("VVV", 1, 1), ("VVVV", 3, 3), ("VVVVVVVV", 6, 0), ("VVVVVNNN", 5, 0)],
 )
+@pytest.mark.ci_variants(every=3)
 async def test_few_labels_are_removed_and_no_new_record_waits(tmp_path, system, labels, lost, published):
     async with site_with(tmp_path, labels, system) as site:
         site.lose("label", names=list(site.rows)[:lost])

@@ -33,6 +33,7 @@ async def save_records(env: MemoryEnv, refs: list[str], change: Callable[[Doc], 
 
 @pytest.mark.parametrize("with_field", [12, COUNT])
 @pytest.mark.parametrize("method", DROP_METHODS)
+@pytest.mark.ci_variants(every=3)
 async def test_field_that_every_saved_record_loses_is_held(
     tmp_path: Path, method: str, with_field: int
 ) -> None:
@@ -45,6 +46,7 @@ async def test_field_that_every_saved_record_loses_is_held(
 
 
 @pytest.mark.parametrize("method", DROP_METHODS)
+@pytest.mark.ci_variants(first=1)
 async def test_returned_field_is_restored_in_all_records(tmp_path: Path, method: str) -> None:
     async with policy_env(tmp_path) as env:
         refs = await create_policies_with_field(env, "patronymic")
@@ -70,6 +72,7 @@ async def test_records_that_kept_the_field_do_not_end_the_hold(tmp_path: Path) -
 
 
 @pytest.mark.parametrize("method", DROP_METHODS)
+@pytest.mark.ci_variants(first=1)
 async def test_occasional_cleared_values_are_synchronized(tmp_path: Path, method: str) -> None:
     async with policy_env(tmp_path) as env:
         refs = await create_policies_with_field(env, "patronymic", 30)

@@ -56,6 +56,7 @@ CASES = [
 
 @pytest.mark.parametrize("immediately", [True, False], ids=["all at once", "record by record"])
 @pytest.mark.parametrize(("field", "old", "new", "remote_name"), CASES, ids=[case[0] for case in CASES])
+@pytest.mark.ci_variants(every=3)
 async def test_renamed_rare_field_is_held(
     tmp_path: Path, field: str, old: str, new: str, remote_name: str, immediately: bool
 ) -> None:
@@ -105,6 +106,7 @@ async def test_rare_field_that_vanishes_is_held(tmp_path: Path, with_field: int)
 
 @pytest.mark.parametrize("with_field", [1, 2, WITH_FIELD, COUNT])
 @pytest.mark.parametrize("method", ["null", "empty", "left out"])
+@pytest.mark.ci_variants(every=3)
 async def test_one_cleared_field_is_synchronized(tmp_path: Path, method: str, with_field: int) -> None:
     async with policy_env(tmp_path) as env:
         refs = await create_policies_with_field(env, "valid_to", with_field)

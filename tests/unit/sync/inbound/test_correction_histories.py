@@ -90,7 +90,7 @@ class History:
 
 
 @pytest.mark.parametrize("seed", range(24))
-@pytest.mark.ci_variants(first=3)
+@pytest.mark.ci_variants(first=1)
 async def test_mark_appears_exactly_if_the_findings_differ_from_those_last_shown(tmp_path, seed):
     choices = random.Random(seed)
     history = History(choices, lines=choices.sample(LINES, 2))

@@ -29,6 +29,7 @@ def source_of(kind: str, patient: str, **fields: Any) -> dict[str, Any]:
 @pytest.mark.parametrize("order", [*map("-".join, permutations(("old", "new", "source")))])
 @pytest.mark.parametrize("event", ["refiled", "filed back", "entered again"])
 @pytest.mark.parametrize("kind", CORRECTED_FIELDS)
+@pytest.mark.ci_variants(every=5)
 async def test_a_refiled_result_finds_its_copy_after_a_rollback(
     tmp_path: Path, kind: str, event: str, order: str
 ) -> None:

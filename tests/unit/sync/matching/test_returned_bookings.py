@@ -99,6 +99,7 @@ async def restore_replaced_booking(
 
 @pytest.mark.parametrize("side", BOTH)
 @pytest.mark.parametrize(("successor", "is_polled"), [("new", False), ("new", True), ("moved", False)])
+@pytest.mark.ci_variants(every=5)
 async def test_booking_is_rejected_and_the_other_visit_gets_its_copy(
     env: MemoryEnv, side: Side, successor: str, is_polled: bool
 ) -> None:
@@ -126,6 +127,7 @@ async def test_booking_stays_if_the_other_visit_may_not_be_shown(env: MemoryEnv)
 
 @pytest.mark.parametrize("side", BOTH)
 @pytest.mark.parametrize("is_polled", [False, True])
+@pytest.mark.ci_variants(every=3)
 async def test_booking_is_kept_if_its_own_visit_has_moved_back(
     env: MemoryEnv, side: Side, is_polled: bool
 ) -> None:

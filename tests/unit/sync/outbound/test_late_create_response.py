@@ -102,6 +102,7 @@ async def booking(tmp_path):
         ("poll delete poll enter poll", 13, "booked"),
     ],
 )
+@pytest.mark.ci_variants(every=4)
 async def test_booking_follows_the_clinic(booking, steps, hour, status, response):
     env = booking.env
     await booking.play(steps, response)

@@ -73,6 +73,7 @@ def test_history_uses_four_fifths_of_the_limit_in_full_batches(tmp_path: Path) -
 
 
 @pytest.mark.parametrize(("has_bulk_api", "searches_first"), [(True, True), (False, False), (False, True)])
+@pytest.mark.ci_variants(first=1)
 def test_current_change_does_not_wait_for_history(
     tmp_path: Path, has_bulk_api: bool, searches_first: bool
 ) -> None:

@@ -19,6 +19,7 @@ CHANGES = {
 
 @pytest.mark.parametrize("is_right", [True, False], ids=["right", "wrong"])
 @pytest.mark.parametrize("kind", CHANGES)
+@pytest.mark.ci_variants(every=3)
 async def test_records_are_read_again_and_their_copies_stay(tmp_path, kind, is_right):
     member, rule = CHANGES[kind]
     async with memory_env(tmp_path) as env:

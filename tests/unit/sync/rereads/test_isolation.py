@@ -212,6 +212,7 @@ async def synchronized(folder, target):
 
 
 @pytest.mark.parametrize(("target", "status"), CASES)
+@pytest.mark.ci_variants(every=3)
 async def test_one_failing_record_delays_no_other(tmp_path, target, status):
     async with synchronized(tmp_path, target) as world:
         world.fail(status, [0])
@@ -232,6 +233,7 @@ async def test_one_failing_record_delays_no_other(tmp_path, target, status):
 
 
 @pytest.mark.parametrize(("target", "status"), CASES)
+@pytest.mark.ci_variants(every=3)
 async def test_failure_of_all_records_deletes_nothing(tmp_path, target, status):
     async with synchronized(tmp_path, target) as world:
         world.fail(status, range(3))

@@ -428,6 +428,7 @@ async def delete_twelve_twice(world, first, second, seconds):
     ("first", "second", "window"),
     [(RECENT, RECENT, HOUR), (RECENT, OLD, HOUR), (OLD, RECENT, HOUR), (OLD, OLD, DAY)],
 )
+@pytest.mark.ci_variants(every=3)
 async def test_findings_add_up_within_the_shorter_stated_time(tmp_path, first, second, window, is_within):
     async with synchronized(tmp_path, 60) as world:
         assert (

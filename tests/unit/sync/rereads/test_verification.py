@@ -50,6 +50,8 @@ from support.memory.unannounced_clinic import (
     synchronized,
 )
 
+pytestmark = pytest.mark.slow
+
 
 async def test_recent_results_are_verified_before_old_ones(tmp_path):
     async with synchronized(tmp_path) as world:

@@ -77,6 +77,7 @@ REFERENCE_FORMS = ("{}", BASE + "/{}", "{}/_history/1", BASE + "/{}/_history/1")
 
 
 @pytest.mark.parametrize("seed", range(4))
+@pytest.mark.ci_variants(first=1)
 async def test_mutated_report_is_correct_or_held(seed: int) -> None:
     """Every combination has a known outcome, so holding a readable report fails the test too."""
     rng = random.Random(seed)

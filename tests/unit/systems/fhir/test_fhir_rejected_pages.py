@@ -34,6 +34,7 @@ async def listed(clinic):
 
 @pytest.mark.parametrize(("status", "tick"), [(403, 0), (403, 3), (500, 0), (500, 3)])
 @pytest.mark.parametrize("denied", [["i0", "i29"], ["i17"], IDS[5:20]])
+@pytest.mark.ci_variants(every=3)
 async def test_all_other_resources_are_listed(denied, status, tick):
     assert await listed(clinic_that_rejects(denied, status, tick)) == set(IDS) - set(denied)
 

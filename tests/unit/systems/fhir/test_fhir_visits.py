@@ -237,6 +237,7 @@ async def test_only_a_room_gives_its_name(name: str, type_: dict | None, expecte
 
 @pytest.mark.parametrize("clock", ["09:00", "13:00"])
 @pytest.mark.parametrize("own", [[DOCTOR, ROOM], [], [participant("PractitionerRole/role", "ATND")]])
+@pytest.mark.ci_variants(every=5)
 async def test_move_to_a_colleague_changes_slot_schedule_and_room(tmp_path: Path, own, clock: str) -> None:
     others = [participant("Practitioner/d1", "REF"), participant("PractitionerRole/vacant")]
     target = slot_of(2, clock)

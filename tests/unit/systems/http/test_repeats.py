@@ -233,6 +233,7 @@ def test_retry_budget_admits_an_attempt_with_all_of_its_requests(client):
         ({"per_second": 5, "burst": 5, "connections": 2}, 5),
     ],
 )
+@pytest.mark.ci_variants(every=5)
 def test_client_adapts_to_a_limit_and_recovers(client, limits, capacity, status):
     client.gateway.apply(Condition(**{"seconds": 0.2} | limits, limit_status=status))
     rate, failures = client.run(client.load(180))
@@ -247,6 +248,7 @@ def test_client_adapts_to_a_limit_and_recovers(client, limits, capacity, status)
 
 
 @pytest.mark.parametrize("share", [0.02, 0.1, 0.2])
+@pytest.mark.ci_variants(every=2)
 def test_errors_unrelated_to_load_hardly_lower_the_rate(client, share):
     client.gateway.apply(Condition(seconds=0.2, error_share=share, error=503))
     assert client.run(client.load(60))[0] > 0.85 * 40 * (1 - share)

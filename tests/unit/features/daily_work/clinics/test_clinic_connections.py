@@ -38,6 +38,8 @@ from support.memory.connections import LATER, PILOT, City, open_city
 from support.memory.double_entry import clerks
 from support.memory.patients import ANNA, document, register_patients, result, visit
 
+pytestmark = pytest.mark.slow
+
 both_databases = pytest.mark.parametrize("city", ["sqlite", "postgresql"], indirect=True)
 
 

@@ -95,6 +95,7 @@ def rush():
 
 
 @pytest.mark.parametrize(("multiple", "pause", "booking"), [(2, 0, 1), (3, 5, 1), (2, 20, 1), (2, 5, 0.5)])
+@pytest.mark.ci_variants(first=2)
 def test_admitted_citizens_finish_above_the_capacity(rush, multiple, pause, booking):
     outcomes = rush(pause, booking).run(multiple * CAPACITY / booking, 100, skip=50)
     assert outcomes["confirmed"] > 0.7 * CAPACITY * 50 * booking

@@ -189,6 +189,7 @@ async def test_update_names_the_substitute_who_saw_the_patient(booked) -> None:
 
 
 @pytest.mark.parametrize("end", ["NOSHOW", "FULFILLED", "CANCELLED", "deleted"])
+@pytest.mark.ci_variants(every=3)
 async def test_moved_booking_is_canceled_at_its_booked_time_and_stays_canceled(booked, end: str) -> None:
     env, transport = booked
     for hours in (48, 72, 24):

@@ -14,6 +14,8 @@ from support.fakes.remd import Register
 from support.memory.results import withdraw_consent
 from support.memory.visits import ANNA
 
+pytestmark = pytest.mark.slow
+
 COLLEAGUE = "11223344595"
 RENAMED = {"doctor_name": "Новиков А. Д.", "doctor_last_name": "Новиков"}
 

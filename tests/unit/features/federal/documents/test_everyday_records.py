@@ -267,6 +267,7 @@ async def assert_right_results(env, editions: tuple[str, str]) -> None:
 
 
 @pytest.mark.parametrize("editions", [("186", "174"), ("75", "110")])
+@pytest.mark.ci_variants(first=1)
 async def test_records_from_emias_get_right_documents(tmp_path: Path, editions: tuple[str, str]) -> None:
     async with clinic(tmp_path, editions={"result": editions, "vaccination": ("170",)}) as env:
         await load_dictionaries(env, dictionaries())

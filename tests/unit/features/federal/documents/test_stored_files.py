@@ -32,6 +32,8 @@ from support.documents.samples import NSI, example, samples
 from support.fakes.remd import Register
 from support.memory.app import ManualClock
 
+pytestmark = pytest.mark.slow
+
 ROW = example("result")["observations"][0]
 TESTS = NSI + "11.1080"
 
@@ -116,6 +118,7 @@ async def test_first_custom_template_does_not_move_a_signed_file_to_another_edit
 
 @pytest.mark.parametrize("is_released", [False, True])
 @pytest.mark.parametrize("change", ["conclusion", "no conclusion", "patient", "own code"])
+@pytest.mark.ci_variants(every=3)
 async def test_change_of_data_still_needs_a_new_signature(
     tmp_path: Path, change: str, is_released: bool
 ) -> None:

@@ -34,6 +34,8 @@ from support.fakes.ferzl import Register, person
 from support.memory.app import ManualClock, MemoryEnv, mappings, memory_env
 from support.stored_links import all_links
 
+pytestmark = pytest.mark.slow
+
 ANNA = "7756410834123459"
 BORIS = "7752410895000045"
 NEW = "7756410834100001"
@@ -357,7 +359,6 @@ async def test_link_never_extends_to_another_person(tmp_path: Path, other: dict[
         assert await env.notification_count() == 1
 
 
-@pytest.mark.slow
 async def test_checks_work_on_postgresql(tmp_path: Path, fresh_postgresql: FreshDatabase) -> None:
     database = await PostgresqlDatabase(fresh_postgresql()).open()
     async with clinic(tmp_path, ANNA, database=database) as env:

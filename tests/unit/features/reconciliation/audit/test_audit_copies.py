@@ -26,6 +26,8 @@ from support.memory.horizon import DAY, dated, prune, started
 from support.memory.patients import ANNA, BORIS, records, register_patients, result, visit
 from support.memory.systems import both_systems
 
+pytestmark = pytest.mark.slow
+
 CORRECTED = {"conclusion": "Уточнено"}
 MOVED = {"policyNumber": BORIS}
 RESTRICTED = {"confidentialityCode": "R"}

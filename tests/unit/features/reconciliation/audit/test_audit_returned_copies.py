@@ -201,6 +201,7 @@ WITHDRAWALS = [
 
 @pytest.mark.parametrize("is_polled", [False, True])
 @pytest.mark.parametrize(("kind", "events", "what"), WITHDRAWALS)
+@pytest.mark.ci_variants(every=3)
 async def test_a_repair_withdraws_a_returned_copy_again(
     env: MemoryEnv, kind: str, events: str, what: str, is_polled: bool
 ) -> None:
@@ -264,6 +265,7 @@ ENDED_REASONS = [
 
 @pytest.mark.parametrize("mode", ["full", "polled", "sliced"])
 @pytest.mark.parametrize(("kind", "events"), ENDED_REASONS)
+@pytest.mark.ci_variants(every=5)
 async def test_a_returned_copy_stays_if_the_reason_has_ended(
     env: MemoryEnv, kind: str, events: str, mode: str
 ) -> None:

@@ -22,6 +22,8 @@ from support.memory.app import ManualClock, MemoryEnv
 from support.memory.citizen import operator_app
 from support.memory.visits import ANNA
 
+pytestmark = pytest.mark.slow
+
 OTHER_UID = "3f2b6c1e-7777-4111-8222-000000000186"
 
 
@@ -121,6 +123,7 @@ async def test_registry_without_search_reports_no_lost_documents(tmp_path: Path)
 
 
 @pytest.mark.parametrize(("status", "failures"), [(429, 99), (500, 99), (403, 99), (502, 1)])
+@pytest.mark.ci_variants(every=3)
 async def test_failed_search_is_repeated_and_then_reported(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, status: int, failures: int
 ) -> None:

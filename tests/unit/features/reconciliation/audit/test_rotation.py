@@ -72,6 +72,7 @@ def tx(monkeypatch):
 
 @pytest.mark.parametrize(("history_days", "horizon_days"), [(14, 14), (5, 9999), (90, 90), (300, 9999)])
 @pytest.mark.parametrize(("days", "missed_a_week"), [(2, 0), (7, 0), (30, 0), (30, 2), (90, 0)])
+@pytest.mark.ci_variants(every=3)
 def test_no_range_gets_older_than_the_rotation(tx, history_days, horizon_days, days, missed_a_week):
     records = Records(tx, history_days)
     for night in range(4 * days):

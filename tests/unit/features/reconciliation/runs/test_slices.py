@@ -318,6 +318,7 @@ async def test_slice_of_a_dead_worker_is_taken_over_and_its_late_result_is_rejec
 
 
 @pytest.mark.parametrize("database", ["sqlite", pytest.param("postgresql", marks=pytest.mark.slow)])
+@pytest.mark.ci_variants(first=1)
 async def test_migration_completes_the_last_90_days_before_it_needs_the_rest(
     tmp_path: Path, request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch, database: str
 ) -> None:

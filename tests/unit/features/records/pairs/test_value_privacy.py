@@ -22,6 +22,8 @@ from support.memory.patients import document, records, result
 from support.privacy.marked_patients import DAYS_LATER, NUMBERS, MarkedPatients, mark
 from support.privacy.search import stored_marks
 
+pytestmark = pytest.mark.slow
+
 HOUR = 3601
 
 

@@ -21,6 +21,8 @@ from medmost.store.controls import stages
 from support.console.front_desk import CLINIC, DAY, OTHER_CLINIC, FrontDesk, front_desk, slot
 from support.memory.visits import ANNA
 
+pytestmark = pytest.mark.slow
+
 PORTAL = Side.GOSUSLUGI
 EMIAS = Side.EMIAS
 

@@ -60,7 +60,9 @@ def _is_explained_removal(log: EffectLog, delete: Effect, writes: list[Effect]) 
 
 def _leaves_twin(log: EffectLog, delete: Effect, effects: list[Effect]) -> bool:
     """Return whether a user has entered the clinic's current visit at the portal, which is then its copy."""
-    granted = [v.after for v in clinic_versions(log.history, delete.ref) if v.at <= delete.at]
+    versions = [v for v in clinic_versions(log.history, delete.ref) if v.at <= delete.at]
+    moved = {v.ref for v in versions if v.after and v.after.get("movedTo")}  # their successors are current
+    granted = [v.after for v in versions if v.ref not in moved]
     if not granted or granted[-1] is None:
         return False
     visit = (patient_of("emias", "visits", granted[-1]), slot_of("emias", granted[-1])[1:])

@@ -591,6 +591,9 @@ class Users:
         }
         if slot_of("emias", docs[ref])[1:] in other_slots:
             return
+        copies = {("gosuslugi", "visits", copy) for side, copy in self.log.statuses if side == "gosuslugi"}
+        # A copy that was canceled before it followed the clinic's moves has never had the visit's slot.
+        own |= {copy for copy in copies if ("emias", "visits", ref) in self.log.history.related(copy)}
         for side, _, related_ref in own:  # these statuses no longer have to be reached
             self.log.statuses.pop((side, related_ref), None)
         doc = {name: value for name, value in docs[ref].items() if name != REASON["emias"]}

@@ -76,25 +76,7 @@ class BarePage:
             columns = [list(column) for column in zip(*updated_rows, strict=True)]
             self._connection.execute(_upsert_sql("pair"), columns, binary=True)
             count = len(rows)
-            deliveries = [
-                columns[0],
-                ["gosuslugi"] * count,
-                ["policy"] * count,
-                [1] * count,
-                ["due"] * count,
-                [0] * count,
-                [None] * count,
-                [0.0] * count,
-                [0] * count,
-                [0.0] * count,
-                [""] * count,
-                [""] * count,
-                [None] * count,
-                [""] * count,
-                [""] * count,
-                [""] * count,
-                [0] * count,
-            ]
+            deliveries = [columns[0], *([value] * count for value in DELIVERY_VALUES)]
             self._connection.execute(_upsert_sql("delivery"), deliveries, binary=True)
             journal_row = ("bare", self._round, 0.0, entry, b"x" * 32)
             self._connection.execute("INSERT INTO bare_journal VALUES (%s,%s,%s,%s,%s)", journal_row)
@@ -146,6 +128,12 @@ class BarePage:
 
 COLUMN_INDEX = {column.name: index for index, column in enumerate(metadata.tables["pair"].columns)}
 TABLES = ("pair", "delivery", "journal", "journal_pair")
+_DUE_DELIVERY = {"side": "gosuslugi", "kind": "policy", "rank": 1, "state": "due"}
+DELIVERY_VALUES = [
+    _DUE_DELIVERY.get(column.name, None if column.nullable else column.type.python_type())
+    for column in metadata.tables["delivery"].columns[1:]
+]
+"""A new delivery's values after its pair ID. They follow the schema, and are empty unless they are named."""
 
 
 def _upsert_sql(table: str) -> str:

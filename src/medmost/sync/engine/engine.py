@@ -386,6 +386,9 @@ class Engine:
         overloaded = self.systems[side].health().overloaded
         if result.new:
             self.schedule.record_progress(side, kind)
+        if result.lease_lost:
+            self.schedule.after_lost_lease(side, kind)
+            return
         self.schedule.reschedule(
             side, kind, result.error, overloaded, reachable=self.reachable[side], cycle_seconds=seconds
         )

@@ -135,11 +135,14 @@ class PollSchedule:
             failures = self._failures.get((side, kind), 0) + 1
             if not isinstance(error, PageTimeout):  # otherwise, the next attempt asks for less
                 self._failures[side, kind] = failures
-            retry_delay = (
-                RETRY_SECONDS if error.code in ACCESS else RETRY_SECONDS * 2.0 ** min(failures - 1, 10)
-            )
+            retry_delay = RETRY_SECONDS if error.code in ACCESS else _backoff_seconds(failures)
             delay = min(delay, max(retry_delay, retry_after or 0.0))
         self._schedule_in(side, kind, delay)
+
+    def after_lost_lease(self, side: Side, kind: str) -> None:
+        """Retry a cycle that has lost its lease. After a stall, no other process may have taken it over."""
+        failures = self._failures[side, kind] = self._failures.get((side, kind), 0) + 1
+        self._schedule_in(side, kind, min(_backoff_seconds(failures), self.poll_interval.min_seconds))
 
     def record_progress(self, side: Side, kind: str) -> None:
         """Restart the backoff of a list whose cycle has stored records, even if it has then failed."""
@@ -180,6 +183,10 @@ class PollSchedule:
         """
         for key in self.next_poll:
             self.next_poll[key] -= seconds
+
+
+def _backoff_seconds(failures: int) -> float:
+    return RETRY_SECONDS * 2.0 ** min(failures - 1, 10)
 
 
 # ---------------------------------------------------------------- data freshness

@@ -271,6 +271,29 @@ async def test_page_from_previous_lease_term_is_not_stored(tmp_path: Path) -> No
         assert await leader.is_leader()
 
 
+async def test_cycle_that_lost_its_lease_in_a_stall_is_retried_with_backoff(tmp_path):
+    clock = ManualClock()
+    async with memory_env(tmp_path, clock=clock) as env:
+        env.emias.put("policy", {"policyNumber": "7756410834123450", "lastName": "Мостова"})
+        leader = Leader(clock, env.context.writer, env.database, "poll.emias.policy")
+        changes = env.emias.changes
+
+        async def stalled(kind, cursor):
+            async for page in changes(kind, cursor):
+                clock.at += 3 * LEASE_SECONDS
+                yield page
+
+        async def delay_after_cycle(pages):
+            env.emias.changes = pages
+            assert await leader.is_leader()
+            await env.engine._poll_on_schedule(Side.EMIAS, "policy", leader.term(), lambda *_: None)
+            return round(env.engine.schedule.next_poll[Side.EMIAS, "policy"] - clock.at)
+
+        assert [await delay_after_cycle(stalled) for _ in range(8)] == [5, 10, 20, 40, 80, 160, 300, 300]
+        assert await delay_after_cycle(changes) >= 300
+        assert await delay_after_cycle(stalled) == 5
+
+
 def all_rows(tx: Transaction) -> list[int]:
     queries = [f"SELECT COUNT(*) FROM {table}" for table in ("pair", "delivery", "journal")]  # noqa: S608
     return [tx.execute(query).fetchone()[0] for query in queries]

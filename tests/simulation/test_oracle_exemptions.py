@@ -9,10 +9,12 @@ import pytest
 
 from simulation.documents import DOCTORS, new_document
 from simulation.faults import SYSTEM_RESTORE
+from simulation.reason_invariants import _leaves_twin
 from simulation.restores import RestoreSimulation
 from simulation.runner import Plan, Simulation
 
 LABEL = "метка 1"
+EIGHT, NINE, TEN = ((1, hour, 0, DOCTORS[0]) for hour in (8, 9, 10))
 
 
 @pytest.fixture
@@ -68,3 +70,42 @@ def test_record_in_a_webhook_is_served_when_the_webhook_is_accepted(simulation, 
     simulation.process = SimpleNamespace(ready=True, owner=1, receive_webhook=lambda *call: call[-1](verdict))
     simulation._send_webhook("emias", "emias-1", body, 0, "")
     assert emias.first_served == ({ref: 30.0} if verdict == "accepted" else {})
+
+
+def booking(simulation, side, slot, patient=0):
+    values = {"comment": "1", "room": "1", "doctor_name": LABEL}
+    return new_document(side, "visits", simulation.patients[patient], slot, values)
+
+
+@pytest.mark.parametrize("simulation", [Simulation], indirect=True)
+@pytest.mark.parametrize(
+    ("slot", "patient", "is_twin"), [(NINE, 0, True), (EIGHT, 0, False), (TEN, 0, False), (NINE, 1, False)]
+)
+def test_only_a_booking_of_the_successor_excuses_the_removal_of_a_moved_copy(
+    simulation, slot, patient, is_twin
+):
+    emias, portal = simulation.systems["emias"], simulation.systems["gosuslugi"]
+    original = emias.user_create("visits", booking(simulation, "emias", EIGHT))
+    stale = portal.user_create("visits", booking(simulation, "gosuslugi", EIGHT))
+    successor = emias.user_create("visits", booking(simulation, "emias", NINE) | {"movedFrom": original})
+    moved = emias.doc("visits", original) | {"status": "CANCELLED", "movedTo": successor}
+    emias.user_update("visits", original, moved)
+    portal.user_create("visits", booking(simulation, "gosuslugi", slot, patient))
+    portal.user_delete("visits", stale)
+    assert _leaves_twin(simulation.log, portal.effects[-1], portal.effects) == is_twin
+
+
+@pytest.mark.parametrize("simulation", [Simulation], indirect=True)
+def test_reopened_visit_excuses_only_the_cancellation_of_its_own_copy(simulation):
+    emias, portal = simulation.systems["emias"], simulation.systems["gosuslugi"]
+    original = emias.user_create("visits", booking(simulation, "emias", EIGHT))
+    own = portal.user_create("visits", booking(simulation, "gosuslugi", EIGHT))
+    other = portal.user_create("visits", booking(simulation, "gosuslugi", TEN))
+    successor = emias.user_create("visits", booking(simulation, "emias", NINE) | {"movedFrom": original})
+    moved = emias.doc("visits", original) | {"status": "CANCELLED", "movedTo": successor}
+    emias.user_update("visits", original, moved)
+    for system, ref in ((portal, own), (portal, other), (emias, successor)):
+        simulation.users.set_status(system, "visits", ref, "cancelled")
+    simulation.users.reopen()
+    assert emias.doc("visits", successor)["status"] == "BOOKED"
+    assert set(simulation.log.statuses) == {("gosuslugi", other)}

@@ -11,6 +11,7 @@ from medmost.domain.states import DocumentState
 from medmost.features.daily_work.patients.records import explain_causes
 from medmost.features.daily_work.status.collect import current_status
 from medmost.features.daily_work.status.schemas import is_in_sync
+from medmost.features.federal.documents import signing_queue
 from medmost.features.federal.documents.disclosed_service import list_disclosed
 from medmost.features.federal.documents.schemas import ListDisclosed
 from medmost.mapping.load import with_in_person_services
@@ -84,6 +85,7 @@ async def released(clinic: FhirClinic, folder, register: Register | None = None)
     times = stated_times(FILE.collections, FILE, AUDIT)
     with pytest.MonkeyPatch.context() as patch:
         read_with_shared_notes(patch)
+        patch.setattr(signing_queue, "with_source", lambda document, _: document)
         async with clinic.synchronized(
             folder, prepare, compiled=LISTED, stated_times=times, **options
         ) as app:
@@ -352,6 +354,39 @@ async def test_sent_document_gets_no_file_if_an_edit_has_hidden_its_note(tmp_pat
         await register.work()
         assert [SECRET in file.decode() for file in register.registered.values()] == [False, False]
         assert await app.states("result") == {"level": 2, "withheld": 1}
+
+
+def with_own_notes(*texts: str, shared: tuple[str, ...] = ()) -> dict:
+    specimens = [ref("#u"), *(ref(f"Specimen/{id_}") for id_ in shared)]
+    own = BLOOD | ({"note": [{"text": text} for text in texts]} if texts else {})
+    return signed_report("Observation/o", specimen=specimens, contained=[own])
+
+
+async def test_sent_document_is_served_after_a_note_is_added(tmp_path) -> None:
+    clinic = laboratory()
+    clinic.put(with_own_notes())
+    register = Register()
+    async with released(clinic, tmp_path, register) as (app, upgrade):
+        await sign_all(app, tmp_path)
+        await upgrade()
+        clinic.put(with_own_notes("Гемолиз"))
+        await deliver(app)
+        await register.work()
+        assert len(register.registered) == 1
+
+
+async def test_document_made_after_the_upgrade_is_served_although_its_note_is_edited(tmp_path) -> None:
+    clinic = laboratory()
+    register = Register()
+    async with released(clinic, tmp_path, register) as (app, upgrade):
+        await upgrade()
+        clinic.put(with_own_notes("Гемолиз"))
+        await deliver(app)
+        await sign_all(app, tmp_path)
+        clinic.put(with_own_notes("Липемия"))
+        await deliver(app)
+        await register.work()
+        assert ["Гемолиз" in file.decode() for file in register.registered.values()] == [True]
 
 
 async def test_registered_document_that_no_search_finds_is_listed_and_not_replaced(tmp_path) -> None:

@@ -170,8 +170,9 @@ def can_serve_file(tx: Transaction, context: Context, document: StoredDocument) 
 
 
 def _would_register_note(context: Context, document: StoredDocument, row: PairRow) -> bool:
-    """Return whether a sent document has a note on a specimen that is unreviewed or no longer shown."""
-    if document.state is not DocumentState.SENT or document.kind not in context.normalized_kinds:
+    """Return whether release 0.10.0 has sent a specimen's note that is unreviewed or no longer shown."""
+    is_sent_by_release = document.state is DocumentState.SENT and document.contents.source is None
+    if not is_sent_by_release or document.kind not in context.normalized_kinds:
         return False
     written = context.mappings[document.kind].read(Side.GOSUSLUGI, document.contents.record or {}).fields
     return may_repeat_note(context, row.pair, written)

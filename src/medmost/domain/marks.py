@@ -9,6 +9,7 @@ from __future__ import annotations
 import re
 from collections.abc import Collection, Iterable
 from datetime import datetime
+from itertools import dropwhile, takewhile
 from typing import Final
 
 from medmost.domain.record import Correction, Fields
@@ -26,6 +27,12 @@ HEADING: Final = "Раздел: "
 SPECIMEN_NOTE: Final = "Примечание к биоматериалу"
 AT_THE_CLINIC: Final = "полный результат можно получить в медицинской организации"
 NOTE_NOT_SHOWN: Final = f"здесь не показано, {AT_THE_CLINIC}"
+REPORT_NOTE: Final = "Примечание к результату"
+INCOMPLETE: Final = f"Часть сведений здесь не показана: {AT_THE_CLINIC}"
+STUDY_DATE: Final = "Дата исследования: "
+PERFORMER: Final = "Исполнитель: "
+_AFTER_SPECIMEN_NOTES: Final = (REPORT_NOTE, INCOMPLETE, STUDY_DATE, PERFORMER)
+"""The beginnings of the lines that a connector can put after the notes on specimens."""
 SUSCEPTIBILITIES: Final = frozenset(
     {
         "чувствителен",
@@ -65,9 +72,10 @@ def mentions(text: str, phrase: str) -> bool:
 
 
 def specimen_notes_in(fields: Fields | None) -> set[str]:
-    """Return the first line of each note on a specimen whose text is in a connector's conclusion."""
-    lines = lines_of(fields or {})
-    return {line for line in lines if line.startswith(SPECIMEN_NOTE) and not line.endswith(NOTE_NOT_SHOWN)}
+    """Return the lines of the notes on specimens whose text is in a connector's conclusion."""
+    from_first_note = dropwhile(lambda line: not line.startswith(SPECIMEN_NOTE), lines_of(fields or {}))
+    lines = takewhile(lambda line: not line.startswith(_AFTER_SPECIMEN_NOTES), from_first_note)
+    return {line for line in lines if not line.endswith(NOTE_NOT_SHOWN)}
 
 
 def with_correction(fields: Fields, correction: Correction | None) -> Fields:

@@ -282,6 +282,16 @@ def test_only_a_specimens_note_with_a_text_is_found():
 
 
 @pytest.mark.parametrize(
+    "following",
+    [f"{marks.REPORT_NOTE}: повторить", marks.INCOMPLETE, "Дата исследования: 2026", "Исполнитель: КДЛ"],
+)
+def test_specimens_note_has_all_lines_up_to_the_next_paragraph(following):
+    lines = [f"{marks.SPECIMEN_NOTE}: гемолиз", "хилёз"]
+    conclusion = "\n".join(["Норма", *lines, following, "натощак"])
+    assert marks.specimen_notes_in(result(conclusion=conclusion)) == set(lines)
+
+
+@pytest.mark.parametrize(
     ("reading", "only_adds"),
     [
         (

@@ -362,6 +362,22 @@ def with_own_notes(*texts: str, shared: tuple[str, ...] = ()) -> dict:
     return signed_report("Observation/o", specimen=specimens, contained=[own])
 
 
+async def test_sent_document_gets_no_file_if_an_own_note_begins_like_the_hidden_one(tmp_path) -> None:
+    clinic = clinic_with("withheld")
+    tube = BLOOD | {"id": "tube", "note": [{"text": "Гемолиз"}, {"text": SECRET}]}
+    clinic.put(tube, with_own_notes("Гемолиз", shared=("tube",)))
+    register = Register()
+    async with released(clinic, tmp_path, register) as (app, upgrade):
+        await sign_all(app, tmp_path)
+        review = await upgrade()
+        await review.run_for_command()
+        await register.work()
+        await retry_for_hours(app, review, register)
+        await sign_all(app, tmp_path)
+        await register.work()
+        assert [SECRET in file.decode() for file in register.registered.values()] == [False]
+
+
 async def test_sent_document_is_served_after_a_note_is_added(tmp_path) -> None:
     clinic = laboratory()
     clinic.put(with_own_notes())

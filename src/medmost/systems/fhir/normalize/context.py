@@ -13,7 +13,7 @@ from contextlib import suppress
 from datetime import date
 from typing import NamedTuple
 
-from medmost.domain.marks import HEADING, SPECIMEN, SUSCEPTIBILITIES, mentions
+from medmost.domain.marks import HEADING, SPECIMEN, STUDY_DATE, SUSCEPTIBILITIES, mentions
 from medmost.domain.record import Doc
 from medmost.systems.fhir.datatypes import (
     UnreadableError,
@@ -321,4 +321,4 @@ def _add_dates(rows: list[ResultRow], taken_at: str) -> list[str]:
         elif time_of(row) and days != {day_of(time_of(row))}:
             row.name += f" ({date_text(day_of(time_of(row)))})"
     is_other_day = len(days) == 1 and days != {day_of(taken_at)}
-    return [f"Дата исследования: {date_text(days.pop())}"] if is_other_day else []
+    return [STUDY_DATE + date_text(days.pop())] if is_other_day else []

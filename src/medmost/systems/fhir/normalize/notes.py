@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 
 from medmost.domain.findings import digest, line_digests
-from medmost.domain.marks import NOTE_NOT_SHOWN, SPECIMEN_NOTE
+from medmost.domain.marks import NOTE_NOT_SHOWN, REPORT_NOTE, SPECIMEN_NOTE
 from medmost.domain.record import Doc
 from medmost.systems.fhir.datatypes import UnreadableError, element, elements, string
 from medmost.systems.fhir.graph import Graph
@@ -65,7 +65,7 @@ def note_lines(report: Doc, rows: list[ResultRow], specimens: list[Specimen]) ->
     """Return a paragraph for each specimen with notes, and one for the notes on the report."""
     users = _all_specimens(rows, specimens)
     sections = [(SPECIMEN_NOTE + specimen_suffix(entry, users), entry.notes.shown) for entry in users]
-    sections.append(("Примечание к результату", _report_notes(report)))
+    sections.append((REPORT_NOTE, _report_notes(report)))
     return [
         f"{heading}: " + "\n".join(note or NOTE_NOT_SHOWN for note in notes)
         for heading, notes in sections

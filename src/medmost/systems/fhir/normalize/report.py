@@ -8,7 +8,7 @@ from collections.abc import Callable
 import msgspec
 
 from medmost.domain.findings import STATED
-from medmost.domain.marks import AT_THE_CLINIC, SUSCEPTIBILITIES, headline, marked_name
+from medmost.domain.marks import INCOMPLETE, PERFORMER, STUDY_DATE, SUSCEPTIBILITIES, headline, marked_name
 from medmost.domain.record import Doc
 from medmost.systems.adapter.record import ADDED
 from medmost.systems.fhir.datatypes import (
@@ -103,7 +103,7 @@ def diagnostic_report(
     remarks = _remark_lines(rows)
     lines += [*texts, *remarks.values(), *note_lines(source, rows, specimens)]
     if is_incomplete or not all(findings):
-        lines.append(f"Часть сведений здесь не показана: {AT_THE_CLINIC}")
+        lines.append(INCOMPLETE)
     conditions = condition_lines(rows, specimens)
     lines = [*headlines, correction, *context, *conditions, *lines, *_set_times(doc, taken_at), *performers]
     if any(lines):
@@ -275,7 +275,7 @@ def _set_times(doc: Doc, taken: str) -> list[str]:
     if taken and not is_partial(taken):
         doc["effectiveDateTime"] = taken
     trim_fractions(doc, "effectiveDateTime", "issued")
-    return [f"Дата исследования: {date_text(taken)}"] if is_partial(taken) else []
+    return [STUDY_DATE + date_text(taken)] if is_partial(taken) else []
 
 
 def _set_service(doc: Doc, terms: Terminology) -> None:
@@ -310,7 +310,7 @@ def _set_performers(doc: Doc, graph: Graph) -> list[str]:
     names = (
         string(entry, "display") or string(graph.resolve(entry, doc) or {}, "name") for entry in organizations
     )
-    return [f"Исполнитель: {name}" for name in names if name]
+    return [PERFORMER + name for name in names if name]
 
 
 def _set_equipment(doc: Doc, observations: list[Doc], graph: Graph) -> None:

@@ -283,6 +283,11 @@ async def test_cycle_that_lost_its_lease_in_a_stall_is_retried_with_backoff(tmp_
                 clock.at += 3 * LEASE_SECONDS
                 yield page
 
+        async def stalled_after_a_page(kind, cursor):
+            async for page in changes(kind, cursor):
+                yield page
+                clock.at += 3 * LEASE_SECONDS
+
         async def delay_after_cycle(pages):
             env.emias.changes = pages
             assert await leader.is_leader()
@@ -290,6 +295,7 @@ async def test_cycle_that_lost_its_lease_in_a_stall_is_retried_with_backoff(tmp_
             return round(env.engine.schedule.next_poll[Side.EMIAS, "policy"] - clock.at)
 
         assert [await delay_after_cycle(stalled) for _ in range(8)] == [5, 10, 20, 40, 80, 160, 300, 300]
+        assert await delay_after_cycle(stalled_after_a_page) == 5
         assert await delay_after_cycle(changes) >= 300
         assert await delay_after_cycle(stalled) == 5
 

@@ -395,6 +395,24 @@ async def test_failed_delivery_that_is_still_retried_counts_once(state: Database
     assert [delivery.pair for delivery in await state.read(deliveries.list_failed)] == [1, 2, 3, 4]
 
 
+async def test_only_long_backoffs_of_a_kinds_replacements_are_ended(state: Database) -> None:
+    failing = {"state": "waiting", "replaces_copy": 1, "attempts": 21, "reason": "MM-SYS-DOWN"}
+    others = [
+        {"attempts": 20},
+        {"reason": "MM-SYS-LIMIT"},
+        {"replaces_copy": 0},
+        {"kind": "visit"},
+        {"state": "in_flight"},
+    ]
+    rows = [due(number, **failing | other) for number, other in enumerate([{}, *others], 1)]
+    await state.write(lambda tx: pairs.save(tx, CIPHER, [row(item.pair, None) for item in rows]))
+    await state.write(lambda tx: deliveries.save(tx, rows))
+    await state.write(lambda tx: deliveries.end_backoff_of_replacements(tx, "policy"))
+    stored = await state.read(lambda tx: deliveries.of_pairs(tx, [item.pair for item in rows]))
+    expected = [("due", 0), *((item.state, item.attempts) for item in rows[1:])]
+    assert [(item.state, item.attempts) for _, item in sorted(stored.items())] == expected
+
+
 async def test_parents_are_claimed_before_their_children(state: Database) -> None:
     def claimed(tx: Transaction) -> list[int]:
         first = deliveries.query_first_ranks(tx, "emias", ["visit", "policy"])()

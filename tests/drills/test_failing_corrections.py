@@ -146,7 +146,7 @@ def test_retraction_does_not_wait_behind_a_failed_correction(site, retract):
         await site.until(lambda: len(site.writes) > count, RETRY_SECONDS)  # a long delay starts now
         site.failure = None
         await retract(site)
-        await site.until(lambda: not site.shows("норма"), 2 * MINUTE)
+        await site.until(lambda: not site.shows("норма"), 70)  # the failed write may arrive for a minute
         await asyncio.sleep(MINUTE)
         assert not site.shows("corrected")
         assert not await site.failed()

@@ -122,6 +122,8 @@ class WaitReason(DescribedEnum):
 BOOKED_SLOT_WAIT_REASONS: Final = (WaitReason.SECOND_ENTRY, WaitReason.UNREAD_VISIT)
 TRIAL_WAIT_REASONS: Final = (WaitReason.STAGE, WaitReason.SET_ASIDE, *BOOKED_SLOT_WAIT_REASONS)
 """The wait reasons that a change of stage can end."""
+REQUESTED_WAIT_REASONS: Final = ("MM-SYS-LIMIT", "MM-SYS-WAIT", WaitReason.ACCEPTED)
+"""The waits whose length the system has chosen."""
 DOCUMENT_WAIT_REASONS: Final = (
     WaitReason.SIGNATURE,
     WaitReason.FINAL,

@@ -13,7 +13,8 @@ import msgspec
 from medmost.domain.record import Side
 from medmost.domain.states import DeliveryState
 from medmost.domain.traffic.priorities import FIRST_HISTORY_RANK, URGENT_RANK, Lane, history_rank
-from medmost.domain.wait_reasons import TRIAL_WAIT_REASONS, WaitReason
+from medmost.domain.traffic.rate_limits import MAX_FAST_RETRIES
+from medmost.domain.wait_reasons import REQUESTED_WAIT_REASONS, TRIAL_WAIT_REASONS, WaitReason
 from medmost.store.clock import CLOCK_TOLERANCE_SECONDS
 from medmost.store.filters import NO_FILTER, RecordFilter
 from medmost.store.transaction import MAX_IN_VALUES, Deferred, Rows, Transaction, is_shared, query_in
@@ -290,6 +291,16 @@ def claim_replacements(tx: Transaction, kind: str, *, limit: int, until: float) 
 def count_replacements(tx: Transaction, kind: str, state: str) -> int:
     query = f"SELECT COUNT(*) FROM delivery AS owed WHERE {_REPLACEMENTS}"
     return int(tx.execute(query, (kind, state)).fetchone()[0])
+
+
+def end_backoff_of_replacements(tx: Transaction, kind: str) -> None:
+    """End the long delays of the failing deliveries that concern a copy on display."""
+    placeholders = ",".join("?" * len(REQUESTED_WAIT_REASONS))
+    tx.execute(
+        f"UPDATE delivery AS owed SET state = 'due', attempts = 0 WHERE {_REPLACEMENTS} "
+        f"AND owed.attempts > ? AND owed.reason NOT IN ({placeholders})",
+        (kind, "waiting", MAX_FAST_RETRIES, *REQUESTED_WAIT_REASONS),
+    )
 
 
 _QUALIFIED_COLUMNS = ", ".join(f"owed.{name}" for name in COLUMNS.split(", "))

@@ -15,7 +15,7 @@ from medmost.domain.states import DeliveryState, Hold, Presence
 from medmost.domain.traffic.priorities import URGENT_RANK
 from medmost.domain.traffic.rate_limits import MAX_FAST_RETRIES
 from medmost.domain.visibility import is_on_display
-from medmost.domain.wait_reasons import WaitReason
+from medmost.domain.wait_reasons import REQUESTED_WAIT_REASONS, WaitReason
 from medmost.store.records.deliveries import Delivery
 from medmost.store.records.pairs import PairRow
 from medmost.sync.pairs.clinics import clinic_of
@@ -23,9 +23,6 @@ from medmost.sync.pairs.delivery_ranks import rank_of
 from medmost.sync.pairs.planning import Plan
 from medmost.sync.pairs.trial_holds import holds_only_set_aside
 from medmost.sync.pairs.unit_of_work import UnitOfWork
-
-_REQUESTED_WAITS = ("MM-SYS-LIMIT", "MM-SYS-WAIT", WaitReason.ACCEPTED)
-"""The waits whose length the system has chosen."""
 
 
 def label_deliveries(work: UnitOfWork, row: PairRow, plan: Plan) -> None:
@@ -67,7 +64,7 @@ def label_deliveries(work: UnitOfWork, row: PairRow, plan: Plan) -> None:
 
 def end_backoff(work: UnitOfWork, delivery: Delivery) -> None:
     """Let a new write start without the long delays that the failures of an earlier one have caused."""
-    if delivery.attempts <= MAX_FAST_RETRIES or delivery.reason in _REQUESTED_WAITS:
+    if delivery.attempts <= MAX_FAST_RETRIES or delivery.reason in REQUESTED_WAIT_REASONS:
         return
     delivery.attempts = 0
     if delivery.state == DeliveryState.WAITING:

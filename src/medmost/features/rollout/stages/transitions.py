@@ -23,7 +23,7 @@ from medmost.store.controls import comparisons, held_changes, safety_stops, tria
 from medmost.store.controls import stages as kind_stages
 from medmost.store.controls.trials import Trial
 from medmost.store.history import events, journal
-from medmost.store.records import wakeups
+from medmost.store.records import deliveries, wakeups
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context
 from medmost.sync.stops import safety_stops as safety_stop_checks
@@ -141,6 +141,13 @@ def allowed_stages(tx: Transaction, context: Context, gate: GateSettings, kind: 
     return allowed
 
 
+def _store_stage(tx: Transaction, kind: str, stage: Stage) -> None:
+    kind_stages.set_stage(tx, kind, stage)
+    trials.withdraw(tx, kind)
+    # A correction that the stage no longer permits becomes a retraction (rule: trials-withdraw).
+    deliveries.end_backoff_of_replacements(tx, kind)
+
+
 def _current_stage(tx: Transaction, kind: str) -> Stage:
     return kind_stages.stages(tx)[kind].stage
 
@@ -233,8 +240,7 @@ def _change_stage(
         cancellation.record_start(tx, previous, replaced, trial)
     elif trial is not None:
         trials.save(tx, replace(trial, stage_at=now, reached=max(trial.reached, stage.share)))
-    kind_stages.set_stage(tx, kind, stage)
-    trials.withdraw(tx, kind)
+    _store_stage(tx, kind, stage)
     releasable = [
         safety_stop
         for safety_stop in safety_stops.active(tx)
@@ -293,8 +299,7 @@ def roll_back(tx: Transaction, context: Context, gate: GateSettings) -> dict[str
     for kind, reason in reasons.items():
         now = context.clock.now()
         stage = _current_stage(tx, kind)
-        kind_stages.set_stage(tx, kind, trial_of(kind))
-        trials.withdraw(tx, kind)
+        _store_stage(tx, kind, trial_of(kind))
         events.add_event(tx, now, "brake", system="", kind=kind, code=ROLLBACK_CODE)
         entry = {"act": "stage.back", "kind": kind, "stage": trial_of(kind), "from": stage, "why": reason}
         details = {"gate": trials.all_trials(tx)[kind].digest, cancellation.CONFIRMED: True}

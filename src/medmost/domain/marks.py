@@ -9,7 +9,6 @@ from __future__ import annotations
 import re
 from collections.abc import Collection, Iterable
 from datetime import datetime
-from itertools import dropwhile, takewhile
 from typing import Final
 
 from medmost.domain.record import Correction, Fields
@@ -73,9 +72,13 @@ def mentions(text: str, phrase: str) -> bool:
 
 def specimen_notes_in(fields: Fields | None) -> set[str]:
     """Return the lines of the notes on specimens whose text is in a connector's conclusion."""
-    from_first_note = dropwhile(lambda line: not line.startswith(SPECIMEN_NOTE), lines_of(fields or {}))
-    lines = takewhile(lambda line: not line.startswith(_AFTER_SPECIMEN_NOTES), from_first_note)
-    return {line for line in lines if not line.endswith(NOTE_NOT_SHOWN)}
+    found = set()
+    is_note = False
+    for line in lines_of(fields or {}):
+        is_note = line.startswith(SPECIMEN_NOTE) or (is_note and not line.startswith(_AFTER_SPECIMEN_NOTES))
+        if is_note and not line.endswith(NOTE_NOT_SHOWN):
+            found.add(line)
+    return found
 
 
 def with_correction(fields: Fields, correction: Correction | None) -> Fields:

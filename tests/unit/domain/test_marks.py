@@ -286,9 +286,10 @@ def test_only_a_specimens_note_with_a_text_is_found():
     [f"{marks.REPORT_NOTE}: повторить", marks.INCOMPLETE, "Дата исследования: 2026", "Исполнитель: КДЛ"],
 )
 def test_specimens_note_has_all_lines_up_to_the_next_paragraph(following):
-    lines = [f"{marks.SPECIMEN_NOTE}: гемолиз", "хилёз"]
-    conclusion = "\n".join(["Норма", *lines, following, "натощак"])
-    assert marks.specimen_notes_in(result(conclusion=conclusion)) == set(lines)
+    blood = [f"{marks.SPECIMEN_NOTE} (кровь): гемолиз", "хилёз"]
+    urine = [f"{marks.SPECIMEN_NOTE} (моча): мутная", "осадок"]  # the laboratory can write such a line too
+    conclusion = "\n".join(["Норма", *blood, following, "натощак", *urine])
+    assert marks.specimen_notes_in(result(conclusion=conclusion)) == {*blood, *urine}
 
 
 @pytest.mark.parametrize(

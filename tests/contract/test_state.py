@@ -396,7 +396,7 @@ async def test_failed_delivery_that_is_still_retried_counts_once(state: Database
 
 
 async def test_only_long_backoffs_of_a_kinds_replacements_are_ended(state: Database) -> None:
-    failing = {"state": "waiting", "replaces_copy": 1, "attempts": 21, "reason": "MM-SYS-DOWN"}
+    failing = {"state": "waiting", "replaces_copy": 1, "attempts": 21, "not_before": 300.0}
     others = [
         {"attempts": 20},
         {"reason": "MM-SYS-LIMIT"},
@@ -409,8 +409,8 @@ async def test_only_long_backoffs_of_a_kinds_replacements_are_ended(state: Datab
     await state.write(lambda tx: deliveries.save(tx, rows))
     await state.write(lambda tx: deliveries.end_backoff_of_replacements(tx, "policy"))
     stored = await state.read(lambda tx: deliveries.of_pairs(tx, [item.pair for item in rows]))
-    expected = [("due", 0), *((item.state, item.attempts) for item in rows[1:])]
-    assert [(item.state, item.attempts) for _, item in sorted(stored.items())] == expected
+    ended = msgspec.structs.replace(rows[0], state=DeliveryState.DUE, attempts=0)
+    assert [item for _, item in sorted(stored.items())] == [ended, *rows[1:]]
 
 
 async def test_parents_are_claimed_before_their_children(state: Database) -> None:

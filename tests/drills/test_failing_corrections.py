@@ -5,11 +5,13 @@ from __future__ import annotations
 import asyncio
 import time
 from itertools import pairwise
+from unittest import mock
 
 import pytest
 
 from drills.harness import HOUR, MINUTE, Site
 from medmost.domain.record import Side
+from medmost.features.rollout.stages import transitions
 from medmost.store.records import deliveries
 
 RETRY_SECONDS = 15 * MINUTE
@@ -129,11 +131,24 @@ async def recall_in_shadow(site):
     await site.do("stage.set", kind="result", stage="shadow", actor="anna")
 
 
+async def automatic_rollback(site):
+    context, gate = site.app.context, site.app.config.gate
+
+    def roll_back(tx):
+        transitions.stage_gate.start_round(tx, context, gate, "result", "anna")
+        transitions.roll_back(tx, context, gate)
+
+    with mock.patch.object(
+        transitions, "kinds_to_roll_back", return_value={"result": "too many differences"}
+    ):
+        await site.app.database.write(roll_back)
+
+
 async def report(site):
     await site.do("report.file", pair=await site.pair(), actor="anna")
 
 
-RETRACTIONS = (withdrawal, recall, recall_in_shadow, report)
+RETRACTIONS = (withdrawal, recall, recall_in_shadow, automatic_rollback, report)
 
 
 @pytest.mark.parametrize("retract", RETRACTIONS)
@@ -150,6 +165,17 @@ def test_retraction_does_not_wait_behind_a_failed_correction(site, retract):
         await asyncio.sleep(MINUTE)
         assert not site.shows("corrected")
         assert not await site.failed()
+
+    site.run(scenario, as_service=True)
+
+
+def test_stage_that_permits_the_correction_keeps_its_delay(site):
+    async def scenario():
+        await site.fail_correction()
+        count = len(site.writes)
+        await site.do("stage.set", kind="result", stage="full", actor="anna")
+        await asyncio.sleep(10 * MINUTE)
+        assert 1 <= len(site.writes) - count <= 5  # the fast retries would make eight
 
     site.run(scenario, as_service=True)
 

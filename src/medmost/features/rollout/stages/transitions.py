@@ -145,7 +145,8 @@ def _store_stage(tx: Transaction, kind: str, stage: Stage) -> None:
     kind_stages.set_stage(tx, kind, stage)
     trials.withdraw(tx, kind)
     # A correction that the stage no longer permits becomes a retraction (rule: trials-withdraw).
-    deliveries.end_backoff_of_replacements(tx, kind)
+    if stage.share < Stage.FULL.share:
+        deliveries.end_backoff_of_replacements(tx, kind)
 
 
 def _current_stage(tx: Transaction, kind: str) -> Stage:

@@ -11,7 +11,7 @@ from medmost.server import jobs
 from medmost.server.job_runner import _interval
 from medmost.server.run import operation_runner
 from medmost.sync.engine.roles import ALL
-from medmost.sync.rereads import result_review
+from medmost.upgrades import result_review
 from support.console.server import console_env
 from support.fakes import ferzl
 

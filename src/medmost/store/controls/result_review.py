@@ -1,6 +1,6 @@
 """The progress of the review of the results that a release up to 0.10.0 has stored.
 
-Migration 0063 starts the review, and `sync.rereads.result_review` runs it. A scan of the pairs fills the
+Migration 0063 starts the review, and `upgrades.result_review` runs it. A scan of the pairs fills the
 table `result_reread`, so that it never waits for the clinic's system.
 """
 

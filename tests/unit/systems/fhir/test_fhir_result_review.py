@@ -21,8 +21,8 @@ from medmost.store.controls import result_review, safety_stops
 from medmost.store.records import pairs
 from medmost.sync.pairs.working_set import WorkingSet
 from medmost.sync.rereads.promises import stated_times
-from medmost.sync.rereads.result_review import ResultReview
 from medmost.sync.rereads.verification import Verification
+from medmost.upgrades.result_review import ResultReview
 from support.console.server import app_of
 from support.documents.clinic import (
     CHANNELS,

@@ -21,8 +21,8 @@ from medmost.store.records import deliveries
 from medmost.sync.inbound.poll import PollResult
 from medmost.sync.remapping.end_dates import apply_end_dates
 from medmost.sync.rereads import connections
-from medmost.sync.rereads.result_review import ResultReview
 from medmost.systems.http.page_sizes import PageTimeout
+from medmost.upgrades.result_review import ResultReview
 
 
 async def show_status(app: App, _: ShowStatus) -> Status:

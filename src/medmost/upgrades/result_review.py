@@ -14,17 +14,14 @@ from msgspec.structs import replace
 
 from medmost.domain.errors import MedmostError, Unusable
 from medmost.domain.marks import RESULT
-from medmost.domain.record import Observation, Pair, Side
+from medmost.domain.record import Observation, Side
 from medmost.domain.rollout.stages import Stage
-from medmost.domain.states import Presence
-from medmost.domain.visibility import is_on_display
-from medmost.mapping.restrictions import covers_hiv
 from medmost.store.controls import result_review, stages
 from medmost.store.records import pairs
 from medmost.store.transaction import Transaction
 from medmost.sync.commit import finish
 from medmost.sync.inbound.poll import Poller
-from medmost.sync.pairs.disclosures import awaits_note_review, has_unreviewed_note, restrict_by_name
+from medmost.sync.pairs.disclosures import awaits_note_review
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.sync.rereads.verification import Verification
@@ -32,8 +29,8 @@ from medmost.systems.contract import ComposesRecords
 from medmost.systems.http.limits import request_purpose
 from medmost.systems.isolation import attempt
 from medmost.systems.retries import with_retries
+from medmost.upgrades.result_scan import ACTION, has_copy_without_values, scan_page
 
-ACTION: Final = "result.review"
 PAUSE_SECONDS: Final = 0.1
 """The time between two pages, in which the process's other writes do not wait."""
 SCAN_POLL_SECONDS: Final = 1.0
@@ -63,7 +60,7 @@ class ResultReview:
         is_pending = await self._database.read(result_review.position) is not None
         self._is_scanning = is_pending and RESULT in self._context.mappings
         if self._is_scanning:
-            await self._database.write(self._check_names)
+            await self._database.write(partial(scan_page, context=self._context))
             self._poller.wakeup.notify("deliver.gosuslugi")
         return self._is_scanning
 
@@ -84,23 +81,6 @@ class ResultReview:
         except MedmostError as error:
             return error
         return None
-
-    def _check_names(self, tx: Transaction) -> None:
-        context = self._context
-        position = result_review.position(tx)
-        may_disclose = RESULT in context.normalized_kinds or covers_hiv(context.mappings[RESULT].rule)
-        if position is None or not may_disclose:
-            result_review.end_scan(tx)
-            return
-        work = UnitOfWork(tx, context, ACTION)
-        to_read = []
-        for row in work.open_pairs(result_review.take_page(tx, position)):
-            if restrict_by_name(context, row.pair):
-                replan(work, row)
-            if has_unreviewed_note(context, row.pair) or _has_copy_without_values(row.pair):
-                to_read.append(row.pair.id)
-        result_review.add_rereads(tx, to_read, position)
-        finish(work)
 
     async def _read_page(self) -> bool:
         self._is_reading = False  # an error is followed by the longer pause
@@ -154,7 +134,7 @@ class ResultReview:
         work = UnitOfWork(tx, self._context, ACTION)
         for row in work.open_pairs(ids if self._context.kind(RESULT).is_remote(Side.GOSUSLUGI) else []):
             source = row.pair.emias
-            if _has_copy_without_values(row.pair) and source.summary is not None:
+            if has_copy_without_values(row.pair) and source.summary is not None:
                 # New wording counts as delivered. Without this digest, the copy's own content is compared.
                 source.summary = replace(source.summary, delivered_digest=None)
                 replan(work, row)
@@ -166,10 +146,3 @@ class ResultReview:
         result_review.finish_rereads(tx, refs.keys() - pending)
         result_review.postpone_rereads(tx, pending)
         return len(pending) < len(refs)
-
-
-def _has_copy_without_values(pair: Pair) -> bool:
-    """Return whether a copy is displayed although its consent has ended or its record is invalid."""
-    source = pair.emias
-    is_unread = source.presence == Presence.HERE and source.current is None
-    return is_unread and is_on_display(pair) and not source.restricted

@@ -1,0 +1,84 @@
+"""The one background pass over stored results, which needs no request.
+
+To apply a new rule to stored results, add a `Check` to `CHECKS`, and restart the pass in the release's
+migration by setting `results.review` to `{}`. Every check runs again, so it must be idempotent. The pass does
+not delay the start, so the main path needs a guard for the results that it has not reached.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass
+from typing import Final
+
+from medmost.domain.marks import RESULT
+from medmost.domain.record import Pair
+from medmost.domain.states import Presence
+from medmost.domain.visibility import is_on_display
+from medmost.mapping.restrictions import covers_hiv
+from medmost.store.controls import result_review
+from medmost.store.records.pairs import PairRow
+from medmost.store.transaction import Transaction
+from medmost.sync.commit import finish
+from medmost.sync.pairs.context import Context
+from medmost.sync.pairs.disclosures import has_unreviewed_note, restrict_by_name
+from medmost.sync.pairs.replan import replan
+from medmost.sync.pairs.unit_of_work import UnitOfWork
+
+ACTION: Final = "result.review"
+
+
+@dataclass(frozen=True, slots=True)
+class Check:
+    """The work for one stored result."""
+
+    applies: Callable[[Context], bool]
+    """Whether the installation needs the check. If it needs none, the pass ends without reading a pair."""
+    run: Callable[[UnitOfWork, PairRow], bool]
+    """Update the pair, and return whether its record must be read again from the clinic's system."""
+
+
+def scan_page(tx: Transaction, context: Context) -> None:
+    """Run the checks on the next page of results, and store the position in the same transaction."""
+    position = result_review.position(tx)
+    checks = [check for check in CHECKS if check.applies(context)]
+    if position is None or not checks:
+        result_review.end_scan(tx)
+        return
+    work = UnitOfWork(tx, context, ACTION)
+    rows = work.open_pairs(result_review.take_page(tx, position))
+    to_read = {row.pair.id for row in rows for check in checks if check.run(work, row)}
+    result_review.add_rereads(tx, to_read, position)
+    finish(work)
+
+
+def has_copy_without_values(pair: Pair) -> bool:
+    """Return whether a copy is displayed although its consent has ended or its record is invalid."""
+    source = pair.emias
+    is_unread = source.presence == Presence.HERE and source.current is None
+    return is_unread and is_on_display(pair) and not source.restricted
+
+
+def _withholds_hiv(context: Context) -> bool:
+    return covers_hiv(context.mappings[RESULT].rule)
+
+
+def _check_names(work: UnitOfWork, row: PairRow) -> bool:
+    if restrict_by_name(work.context, row.pair):
+        replan(work, row)
+    return False
+
+
+def _may_disclose(context: Context) -> bool:
+    return RESULT in context.normalized_kinds or _withholds_hiv(context)
+
+
+def _needs_read(work: UnitOfWork, row: PairRow) -> bool:
+    return has_unreviewed_note(work.context, row.pair) or has_copy_without_values(row.pair)
+
+
+CHECKS: Final = (
+    Check(_withholds_hiv, _check_names),
+    Check(_may_disclose, _needs_read),
+)
+"""The checks, in the order in which they run on each result."""

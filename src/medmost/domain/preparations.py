@@ -1,4 +1,4 @@
-"""Recognize the preparations that are given together with a vaccine against the same infection."""
+"""Recognize the preparations that are given together with another one for the same infection."""
 
 from __future__ import annotations
 
@@ -13,9 +13,19 @@ _PASSIVE = re.compile(
     r"|imogam|hyper(?:rab|tet|hep)|kedrab|kamrab|berirab|tetagam|hepatect|hepagam|varizig|synagis|beyfortus",
     re.IGNORECASE,
 )
+_SKIN_TEST = re.compile(
+    r"манту|диаскин|туберкулин|аллерген|\b(?:проба|атр|ппд|ppd|tst)\b|mantoux|diaskin|tuberculin|skin test",
+    re.IGNORECASE,
+)
 
 
 @lru_cache(1024)
 def is_passive_immunization(name: str) -> bool:
     """Return whether a name denotes an immunoglobulin, a serum or an antibody, and not a vaccine."""
     return _PASSIVE.search(name) is not None
+
+
+@lru_cache(1024)
+def is_skin_test(name: str) -> bool:
+    """Return whether a name denotes a diagnostic skin test, which clinics record as a vaccination."""
+    return _SKIN_TEST.search(name) is not None

@@ -13,6 +13,7 @@ from functools import partial
 import structlog
 
 from medmost import failures
+from medmost.domain.duplicates import are_different
 from medmost.domain.errors import MedmostError, StatementTimeout
 from medmost.domain.record import Observation, Side
 from medmost.domain.states import SendResult
@@ -245,6 +246,8 @@ class Deliverer:
                 local_fields[name] != remote_fields[name] for name in mapping.kind.key_fields(local_fields)
             ):
                 return "unrelated"  # some systems search by only part of the key
+            if not available and are_different(request.kind, request.side.other, local_fields, remote_fields):
+                return "unrelated"  # rule: different-records-share-a-key
             if mapping.kind.key_released(local_fields) or mapping.kind.key_released(remote_fields):
                 same_status = mapping.kind.key_released(local_fields) == mapping.kind.key_released(
                     remote_fields

@@ -9,9 +9,10 @@ from __future__ import annotations
 from collections import defaultdict
 from typing import Final
 
+from medmost.domain.duplicates import are_different_pairs, may_share_key
 from medmost.domain.kinds import Kind, Style
 from medmost.domain.reassignment import detach_record
-from medmost.domain.record import BOTH, Sent, Side
+from medmost.domain.record import BOTH, Pair, Sent, Side
 from medmost.domain.states import Hold, Presence
 from medmost.store.records.pairs import PairRow
 from medmost.sync.pairs.first_copies import has_had_copy
@@ -137,6 +138,19 @@ def release_handed_over_keys(work: UnitOfWork) -> None:
                 _release_successor(work, row, side)
 
 
+def release_different_records(work: UnitOfWork) -> None:
+    """Resume the duplicates that a read has shown to be different (rule: different-records-share-a-key).
+
+    Staff have corrected a room, or the patient has linked an account, so that the values are known.
+    """
+    rows = (work.rows[id_] for id_ in sorted(work.dirty))
+    keys = {(row.pair.kind, row.key_index) for row in rows if row.key_index and may_share_key(row.pair)}
+    for kind, key in sorted(keys):
+        work.preload_keys(kind, [key])
+        if any(Hold.DUPLICATE in row.pair.holds for row in work.with_key(kind, key)):
+            release_key_duplicates(work, kind, key)
+
+
 def _release_successor(work: UnitOfWork, row: PairRow, side: Side) -> None:
     """Resume one of the records that were held as duplicates of a record which was deleted on `side`."""
     if row.key_index is None or row.pair.holds - {Hold.DUPLICATE}:
@@ -147,6 +161,8 @@ def _release_successor(work: UnitOfWork, row: PairRow, side: Side) -> None:
     work.preload_keys(kind.name, [row.key_index])
     others = work.with_key(kind.name, row.key_index)
     remaining = [other for other in others if other.pair.side(side).presence == Presence.HERE]
+    held = [other.pair for other in remaining if other.pair.holds]
+    remaining = [other for other in remaining if not _only_shares_key(other.pair, held)]
     same_patient = not kind.personal or all(
         work.same_patient(row.patient_index, other.patient_index) for other in remaining
     )
@@ -159,3 +175,8 @@ def _release_successor(work: UnitOfWork, row: PairRow, side: Side) -> None:
         remaining[0].pair.holds.discard(Hold.DUPLICATE)
         remaining[0].pair.had_copy |= same_patient and has_had_copy(row.pair)
         replan(work, remaining[0])
+
+
+def _only_shares_key(pair: Pair, held: list[Pair]) -> bool:
+    """Return whether a pair is no reason for these holds (rule: different-records-share-a-key)."""
+    return not pair.holds and may_share_key(pair) and all(are_different_pairs(pair, other) for other in held)

@@ -61,7 +61,7 @@ from medmost.systems.contract import System
 log = structlog.get_logger()
 Progress = Callable[[str, int, int | None], None]
 """A callback that receives the kind, the number of records read and the total, if the systems report one."""
-DIGEST_VERSION = 3
+DIGEST_VERSION = 4
 """The version of the digest format. Increment it when the format changes, to invalidate cached digests."""
 MAX_CANDIDATES = 2_000
 """The maximum number of pending candidates. If most of so many persist, the systems are out of sync."""

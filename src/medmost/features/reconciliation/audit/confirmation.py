@@ -13,6 +13,7 @@ from typing import cast, get_args
 
 import msgspec
 
+from medmost.domain.duplicates import details_of
 from medmost.domain.kinds import Kind
 from medmost.domain.record import BOTH, Fields, Observation, Side
 from medmost.domain.states import PairState
@@ -260,7 +261,10 @@ class Confirmer:
         key_holders = [record for record in records if not kind.key_released(_fields(record))]
         owners = [known.get(location) for location in locations]
         key = kind.masked_key(_fields(records[0])) if records else ""
-        if len({kind.key_of(_fields(record)) for record in key_holders}) < len(key_holders):
+        identities = {
+            (kind.key_of(fields), details_of(kind.name, fields)) for fields in map(_fields, key_holders)
+        }
+        if len(identities) < len(key_holders):
             known_pair = duplicate_owner([owner for owner in owners if owner is not None])
             recent = any(self._is_recent(record.observation) for record in key_holders)
             return _CheckResult(

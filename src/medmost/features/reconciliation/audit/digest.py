@@ -15,6 +15,7 @@ from typing import Any
 import msgspec
 import orjson
 
+from medmost.domain.duplicates import details_of
 from medmost.domain.horizon import Horizon, end_of_life
 from medmost.domain.kinds import Field, Kind, Owner, Style
 from medmost.domain.record import Doc, Fields, Observation, Reading, Side
@@ -37,6 +38,7 @@ class RecordDigest(msgspec.Struct, frozen=True):
     alone: bool = False  # the record is in sync even if the other system has no counterpart
     parents: tuple[int | None, ...] = ()  # digests of the parents' keys, in the order of `Digester.parents`
     digests: str = ""  # the digests of all synchronized fields in order, 16 hexadecimal digits each
+    details: int = 0  # the digest of the values that tell apart the records with an incomplete key
 
 
 class Digester:
@@ -89,6 +91,7 @@ class Digester:
             )
         fields = reading.fields
         key = self.key(reading.fields)
+        details = details_of(self.kind.name, fields)
         return RecordDigest(
             observation.ref,
             observation.version,
@@ -100,6 +103,7 @@ class Digester:
             is_valid_alone(self.kind, observation.side, fields),
             tuple(self.key_digest(parent, fields.get(name)) for name, parent in self.kind.parents.items()),
             self.digests(fields, key),
+            _to_int(_digest(self._secret + orjson.dumps(details))) if details else 0,
         )
 
     def document(self, doc: Doc) -> int:

@@ -14,7 +14,7 @@ from medmost.features.reconciliation.audit.scratch_db import ScratchDb
 COLUMNS: Final = (
     "side UTINYINT, ref VARCHAR, place UBIGINT, version BIGINT, doc UBIGINT, account VARCHAR, "
     "expires DOUBLE, "
-    "key UBIGINT, released BOOLEAN, alone BOOLEAN, row UBIGINT"
+    "key UBIGINT, details UBIGINT, released BOOLEAN, alone BOOLEAN, row UBIGINT"
 )
 """The fixed columns of a digest table.
 
@@ -28,12 +28,12 @@ PLAIN: Final = (
 )
 ADD: Final = """
 INSERT INTO {target} SELECT
-    $1, ref, hash($1, ref), version, doc, account, expires, key, released, alone, hash(digests)
+    $1, ref, hash($1, ref), version, doc, account, expires, key, details, released, alone, hash(digests)
     {parents} {fields}
 FROM (SELECT unnest($2::VARCHAR[]) AS ref, unnest($3::BIGINT[]) AS version, unnest($4::VARCHAR[]) AS account,
     unnest($5::UBIGINT[]) AS doc, unnest($6::DOUBLE[]) AS expires, unnest($7::UBIGINT[]) AS key,
     unnest($8::BOOLEAN[]) AS released, unnest($9::BOOLEAN[]) AS alone,
-    unnest($10::VARCHAR[]) AS digests {given})
+    unnest($10::VARCHAR[]) AS digests, unnest($11::UBIGINT[]) AS details {given})
 """
 COUNT: Final = "SELECT count(*) FROM {table}"
 HIT: Final = (
@@ -76,8 +76,8 @@ QUALIFY row_number() OVER (PARTITION BY place ORDER BY version DESC) = 1
 PREPARE: Final = """
 CREATE TEMP VIEW present AS SELECT * FROM record
     WHERE account IN ('live', 'invalid') AND NOT coalesce(expires <= {now}, false);
-CREATE TEMP TABLE twins AS SELECT side, key FROM present WHERE key IS NOT NULL AND NOT released
-    GROUP BY side, key HAVING count(*) > 1;
+CREATE TEMP TABLE twins AS SELECT side, key, details FROM present WHERE key IS NOT NULL AND NOT released
+    GROUP BY ALL HAVING count(*) > 1;
 CREATE TEMP TABLE matched (g VARCHAR, e VARCHAR);
 CREATE TEMP TABLE classified (what VARCHAR, g VARCHAR, gv BIGINT, e VARCHAR, ev BIGINT, mask UHUGEINT);
 CREATE TEMP VIEW taken AS SELECT 0::UTINYINT AS side, g AS ref FROM matched
@@ -90,11 +90,12 @@ INSERT INTO matched SELECT b.g, b.e FROM bound b
 MATCH_KEYS: Final = """
 INSERT INTO matched
 WITH rest AS (
-    SELECT side, ref, key, {released} AS released,
-           row_number() OVER (PARTITION BY side, key, {released} ORDER BY alone, ref) AS n
+    SELECT side, ref, key, {released} AS released, {details} AS details,
+           row_number() OVER (PARTITION BY side, key, {released}, {details} ORDER BY alone, ref) AS n
     FROM present ANTI JOIN taken USING (side, ref) WHERE key IS NOT NULL)
 SELECT g.ref, e.ref FROM rest g JOIN rest e
-    ON g.side = 0 AND e.side = 1 AND g.key = e.key AND g.released = e.released AND g.n = e.n
+    ON g.side = 0 AND e.side = 1 AND g.key = e.key AND g.released = e.released AND g.details = e.details
+    AND g.n = e.n
 """
 CLASSIFY_PAIRS: Final = """
 INSERT INTO classified
@@ -103,8 +104,10 @@ INSERT INTO classified
         g.ref, g.version, e.ref, e.version, CASE WHEN g.row = e.row THEN 0 ELSE {mask} END
     FROM (SELECT * FROM matched WHERE hash(g) % {parts} = {part}) m
     JOIN present g ON g.side = 0 AND g.ref = m.g JOIN present e ON e.side = 1 AND e.ref = m.e
-    WHERE NOT EXISTS (SELECT 1 FROM twins t WHERE NOT g.released AND t.side = 0 AND t.key = g.key)
-      AND NOT EXISTS (SELECT 1 FROM twins t WHERE NOT e.released AND t.side = 1 AND t.key = e.key)
+    WHERE NOT EXISTS (SELECT 1 FROM twins t WHERE NOT g.released AND t.side = 0 AND t.key = g.key
+        AND t.details = g.details)
+      AND NOT EXISTS (SELECT 1 FROM twins t WHERE NOT e.released AND t.side = 1 AND t.key = e.key
+        AND t.details = e.details)
 """
 """The query that classifies matched records. Bit n of the mask is set if field n differs."""
 CLASSIFY_SINGLES: Final = """
@@ -113,15 +116,15 @@ INSERT INTO classified
                 WHEN side = 0 THEN 'missing_at_emias' ELSE 'missing_at_gosuslugi' END,
         CASE WHEN side = 0 THEN ref END, CASE WHEN side = 0 THEN version END,
         CASE WHEN side = 1 THEN ref END, CASE WHEN side = 1 THEN version END, released::INTEGER
-    FROM (SELECT side, ref, version, account, alone, key, released FROM present) p
+    FROM (SELECT side, ref, version, account, alone, key, details, released FROM present) p
     ANTI JOIN taken USING (side, ref)
     WHERE key IS NULL OR released
-       OR NOT EXISTS (SELECT 1 FROM twins t WHERE t.side = p.side AND t.key = p.key)
+       OR NOT EXISTS (SELECT 1 FROM twins t WHERE t.side = p.side AND t.key = p.key AND t.details = p.details)
 """
 DUPLICATES: Final = """
 SELECT p.side, list(p.ref ORDER BY p.ref)[:10] FROM present p
-JOIN twins t ON t.side = p.side AND t.key = p.key
-WHERE NOT p.released GROUP BY p.side, p.key ORDER BY 1, 2
+JOIN twins t ON t.side = p.side AND t.key = p.key AND t.details = p.details
+WHERE NOT p.released GROUP BY p.side, p.key, p.details ORDER BY 1, 2
 """
 ORPHANS: Final = """
 SELECT s.side, s.ref, s.version FROM {seen} s
@@ -225,7 +228,7 @@ class SqlComparison:
         ]
         return ADD.format(
             target=self._target,
-            given="".join(f", unnest(${index + 11}::UBIGINT[]) AS p{index}" for index in parents),
+            given="".join(f", unnest(${index + 12}::UBIGINT[]) AS p{index}" for index in parents),
             parents="".join(f", p{index}" for index in parents),
             fields="".join(f", ('0x' || {digest})::UBIGINT" for digest in digests),
         )
@@ -265,6 +268,7 @@ class SqlComparison:
             [record.released for record in records],
             [record.alone for record in records],
             [record.digests for record in records],
+            [record.details for record in records],
             *(
                 [record.parents[index] if record.parents else None for record in records]
                 for index in range(len(self._parents))
@@ -317,8 +321,10 @@ class SqlComparison:
     def _classify_irregular_records(self) -> None:
         """Match and classify the records that have no identical counterpart with the same key."""
         self._run(MATCH_BOUND)
-        self._run(MATCH_KEYS, released="released")
-        self._run(MATCH_KEYS, released="false")
+        if self._count("record WHERE details <> 0"):
+            self._run(MATCH_KEYS, released="released", details="details")
+        self._run(MATCH_KEYS, released="released", details="false")
+        self._run(MATCH_KEYS, released="false", details="false")
         mask = " + ".join(
             f"((g.f{index} <> e.f{index})::UHUGEINT << {index})" for index in range(len(self._names))
         )

@@ -13,7 +13,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from functools import partial
 
-from medmost.domain.record import BOTH, Observation, Reading, Side, SideState
+from medmost.domain.duplicates import are_different
+from medmost.domain.record import BOTH, Fields, Observation, Reading, Side, SideState
 from medmost.domain.states import PairState, Presence
 from medmost.features.reconciliation.audit.compare import Classifier
 from medmost.features.reconciliation.audit.digest import Digester, is_valid_alone
@@ -215,7 +216,7 @@ class RangeVerifier:
             elif reading.problems:
                 verdicts.append(self._difference("invalid", observation, None))
             elif not kind.key_released(reading.fields) and (
-                duplicates := self._key_holders(tx, holders.get(record.key_index or b"", []))
+                duplicates := self._key_holders(tx, holders.get(record.key_index or b"", []), reading.fields)
             ):
                 first, *others = sorted([observation.ref, *duplicates])
                 record_refs = {self._side: first, self._side.other: None}
@@ -226,13 +227,14 @@ class RangeVerifier:
                 verdicts.append(self._difference(MISSING_AT[self._side.other], observation, None))
         return verdicts
 
-    def _key_holders(self, tx: Transaction, pair_ids: Sequence[int]) -> list[str]:
-        """Return the IDs of these pairs' records on this side that have not released their key."""
+    def _key_holders(self, tx: Transaction, pair_ids: Sequence[int], fields: Fields) -> list[str]:
+        """Return the IDs of these pairs' records on this side that a record with `fields` duplicates."""
         states = [row.pair.side(self._side) for row in self._context.load_pairs(tx, pair_ids).values()]
         return [
             state.ref
             for state in states
             if state.ref and state.presence == Presence.HERE and not self._kind.key_released(state.current)
+            if not are_different(self._kind.name, self._side, state.current, fields)
         ]
 
     def _difference(

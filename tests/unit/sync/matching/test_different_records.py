@@ -1,0 +1,149 @@
+"""Records with an incomplete key are no duplicates if their details differ."""
+
+from __future__ import annotations
+
+import pytest
+
+from medmost.domain.record import Side
+from medmost.features.reconciliation.audit.compare import audit
+from support.memory.app import memory_env
+from support.memory.patients import ANNA, document, records, register_patients, visit
+
+G, E = Side.GOSUSLUGI, Side.EMIAS
+SKIN_TEST = {"infection": "Туберкулёз", "dose": 1, "series": None}
+DIFFERENT = {
+    "room": ("visit", {}, "room", ["1", "2", "3"]),
+    "service": ("visit", {}, "visit_form", ["ЭКГ", "Флюорография", None]),
+    "lot of a year": ("vaccination", {"date": "1998"}, "series", ["C1", "C2", "C3"]),
+    "lot without a number": ("vaccination", {"dose": None}, "series", ["C1", "C2", None]),
+    "preparation of a month": ("vaccination", {"date": "1998-03"}, "vaccine", ["АКДС", "Инфанрикс"]),
+    "skin test": ("vaccination", SKIN_TEST, "vaccine", ["Проба Манту", "Диаскинтест"]),
+}
+
+
+def record(kind, side=E, **fields):
+    if kind == "visit":
+        return visit(side, ANNA, 8, **{"doctor_snils": None, "schedule_id": None} | fields)
+    return document(kind, side, policy_number=ANNA, **fields)
+
+
+def shown(env, kind, field, side=G):
+    active = (fields for fields in records(env, side, kind) if fields.get("status") != "cancelled")
+    return sorted((fields[field] for fields in active), key=str)
+
+
+async def findings(env, kind):
+    report = await audit(env.context, env.database, env.systems, [kind], lambda *_: None, pauses=[0])
+    return [finding.what for finding in report.findings]
+
+
+@pytest.fixture
+async def env(tmp_path):
+    async with memory_env(tmp_path) as env:
+        await register_patients(env)
+        yield env
+
+
+@pytest.mark.parametrize("case", DIFFERENT)
+@pytest.mark.parametrize("together", [True, False])
+async def test_different_records_are_all_delivered(env, case, together):
+    kind, common, field, values = DIFFERENT[case]
+    for value in values:
+        env.emias.put(kind, record(kind, **common | {field: value}))
+        if not together:
+            await env.synchronize()
+    await env.synchronize()
+    assert shown(env, kind, field) == sorted(values, key=str)
+    assert await env.states(kind) == {"level": len(values)}
+
+
+@pytest.mark.parametrize(
+    ("kind", "first", "second"),
+    [
+        ("visit", {"room": "1"}, {"room": "1", "comment": "again"}),
+        ("visit", {"room": "1", "doctor_snils": "08765430300"}, {"room": "2", "doctor_snils": "08765430300"}),
+        ("vaccination", {"series": "C1"}, {"series": "C2"}),
+        ("vaccination", SKIN_TEST | {"vaccine": "Манту"}, SKIN_TEST | {"vaccine": "Манту", "series": "2"}),
+    ],
+)
+async def test_duplicate_is_still_held(env, kind, first, second):
+    for fields in (first, second):
+        env.emias.put(kind, record(kind, **fields))
+        await env.synchronize()
+    assert len(records(env, G, kind)) == 1
+    assert await env.states(kind) == {"level": 1, "ambiguous": 1}
+
+
+@pytest.mark.parametrize("case", ["room", "lot of a year"])
+@pytest.mark.parametrize("end", ["edit", "delete"])
+@pytest.mark.parametrize("original", [0, 1])
+async def test_duplicate_among_different_records_is_held_until_it_ends(env, case, end, original):
+    kind, common, field, values = DIFFERENT[case]
+    refs = []
+    for value in (*values[:2], values[original]):
+        refs.append(env.emias.put(kind, record(kind, **common | {field: value})))
+        await env.synchronize()
+    assert await env.states(kind) == {"level": 2, "ambiguous": 1}
+    if end == "edit":
+        env.emias.edit(kind, refs[2], **record(kind, **common | {field: values[2]}))
+    else:
+        env.emias.remove(kind, refs[original])
+    env.skip_waits()
+    await env.synchronize()
+    assert shown(env, kind, field) == values[: 3 if end == "edit" else 2]
+    assert set(await env.states(kind)) == {"level"}
+
+
+async def test_records_that_were_read_before_the_link_arrive(tmp_path):
+    async with memory_env(tmp_path) as env:
+        for room in "123":
+            env.emias.put("visit", record("visit", room=room))
+        await env.synchronize()
+        await register_patients(env)
+        await env.synchronize()
+        assert shown(env, "visit", "room") == ["1", "2", "3"]
+
+
+async def test_records_in_both_systems_are_paired_by_their_details(env):
+    for room in "123":
+        env.emias.put("visit", record("visit", room=room))
+    copies = {room: env.gosuslugi.put("visit", record("visit", G, room=room)) for room in "321"}
+    await env.synchronize()
+    assert await env.states("visit") == {"level": 3}
+    assert {room: env.gosuslugi.doc("visit", ref)["Кабинет"] for room, ref in copies.items()} == {
+        room: room for room in copies
+    }
+
+
+@pytest.mark.parametrize("has_copy", [False, True])
+async def test_booking_without_a_room_makes_no_second_visit(env, has_copy):
+    env.emias.put("visit", record("visit", room="1"))
+    if has_copy:
+        await env.synchronize()
+    env.gosuslugi.put("visit", record("visit", G, room=None))
+    await env.synchronize()
+    assert shown(env, "visit", "room", E) == ["1"]
+
+
+async def test_cancellation_reaches_only_its_own_visit(env):
+    for room in "123":
+        env.emias.put("visit", record("visit", room=room))
+    await env.synchronize()
+    for room, status in (("1", "cancelled"), ("3", "cancelled")):
+        portal = env.gosuslugi
+        ref = next(ref for ref in portal.refs("visit") if portal.doc("visit", ref)["Кабинет"] == room)
+        portal.edit("visit", ref, **record("visit", G, room=room, status=status))
+        await env.synchronize()
+    statuses = {fields["room"]: fields["status"] for fields in records(env, E, "visit")}
+    assert statuses == {"1": "cancelled", "2": "booked", "3": "cancelled"}
+
+
+async def test_audit_compares_each_record_with_its_own_copy(env):
+    for lot in ("C1", "C2", "C3"):
+        env.emias.put("vaccination", record("vaccination", date="1998", series=lot))
+    await env.synchronize()
+    assert await findings(env, "vaccination") == []
+    env.gosuslugi.edit("vaccination", env.gosuslugi.refs("vaccination")[1], Реакция="Отёк")
+    assert await findings(env, "vaccination") == ["differing"]
+    env.emias.put("vaccination", record("vaccination", date="1998", series="C1"))
+    assert "duplicate" in await findings(env, "vaccination")

@@ -81,7 +81,9 @@ def diagnostic_report(
     findings = [label(concept) or answer(concept) for concept in elements(doc, "conclusionCode")]
     doc.pop("conclusionCode", None)
     lines = [string(doc, "conclusion"), *findings]
-    texts, is_incomplete = read_attachments(doc, graph, has_content=bool(rows) or any(lines))
+    texts, attached_lines, is_incomplete = read_attachments(
+        doc, graph, has_content=bool(rows) or any(lines), is_corrected=status in ("amended", "corrected")
+    )
     headlines = [] if status == "cancelled" else _headlines(rows)
     correction = _correction(doc | {"status": status}, observations)
     if not record.unread:
@@ -101,7 +103,7 @@ def diagnostic_report(
             stated["hidden_notes"] = msgspec.to_builtins(hidden)
         doc[ADDED] = {STATED: stated | ({"details": details} if details else {})}
     remarks = _remark_lines(rows)
-    lines += [*texts, *remarks.values(), *note_lines(source, rows, specimens)]
+    lines += [*attached_lines, *remarks.values(), *note_lines(source, rows, specimens)]
     if is_incomplete or not all(findings):
         lines.append(INCOMPLETE)
     conditions = condition_lines(rows, specimens)

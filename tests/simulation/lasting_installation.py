@@ -44,7 +44,10 @@ JOBS = (
     "confirm_suspicions",
     "reread_held_records",
 )
-LEGAL = '[legal]\noperator = "Стенд"\npolicy_basis = "пример"\nbooking_basis = "пример"\n'
+LEGAL = (
+    '[legal]\noperator = "Стенд"\npolicy_basis = "пример"\nbooking_basis = "пример"\n'
+    'paper_recipients = ["remd", "fer", "smev3", "ferzl"]\n'
+)
 
 
 def _transport(system):

@@ -54,6 +54,7 @@ name = "test"                     # stand | test | production
 [legal]
 operator = ""                     # наименование и адрес оператора для согласия граждан / operator named in the consent
 policy_basis = ""                 # основание передачи сведений о полисах / legal basis for policies
+# paper_recipients = ["remd"]     # сервисы, названные в бумажном согласии / services that the paper consent form names
 unlinked_bookings = "decline"     # записи без подключённого полиса / bookings without a link: forward | decline | ignore
 # Результаты, которые врач сообщает лично; [] — таких нет. Пример: ВИЧ по справочникам 11.1070 и 11.1080
 # Results that a doctor must communicate in person, or [] for none. Example: HIV in 11.1070 and 11.1080

@@ -52,6 +52,14 @@ class WaitReason(DescribedEnum):
         "drift",
         _("a field is held because the system does not return it"),
     )
+    CONSENT = (
+        "consent",
+        _("the citizen's consent does not cover this data type or its recipient"),
+    )
+    PAPER_CONSENT = (
+        "paper",
+        _("the consent is on paper, and legal.paper_recipients does not list the recipient"),
+    )
     STOP = ("stop", _("a safety stop holds this change"))
     DRAFT = ("draft", _("the system file or a mapping has unconfirmed guesses"))
     UNDO = (
@@ -122,6 +130,8 @@ class WaitReason(DescribedEnum):
 BOOKED_SLOT_WAIT_REASONS: Final = (WaitReason.SECOND_ENTRY, WaitReason.UNREAD_VISIT)
 TRIAL_WAIT_REASONS: Final = (WaitReason.STAGE, WaitReason.SET_ASIDE, *BOOKED_SLOT_WAIT_REASONS)
 """The wait reasons that a change of stage can end."""
+CONSENT_WAIT_REASONS: Final = (WaitReason.CONSENT, WaitReason.PAPER_CONSENT)
+"""The waits for a consent that covers the record, which have no time limit."""
 REQUESTED_WAIT_REASONS: Final = ("MM-SYS-LIMIT", "MM-SYS-WAIT", WaitReason.ACCEPTED)
 """The waits whose length the system has chosen."""
 DOCUMENT_WAIT_REASONS: Final = (

@@ -200,6 +200,7 @@ async def memory_env(
     kind_mappings = load_mappings(overlay) if overlay is not None else dict(compiled or mappings())
     kind_mappings = with_channels(kind_mappings, channels or {})
     context_options.setdefault("clock", SkippingClock())
+    context_options.setdefault("paper_recipients", ("remd",))
     context = Context(kind_mappings, Cipher(master), **context_options)
     context.cipher.patient_key_file = PatientKeyFile.read(folder / "medmost.people") if patient_keys else None
     path = folder / "state.db"

@@ -14,7 +14,12 @@ from medmost.domain.record import Side
 from medmost.domain.states import DeliveryState
 from medmost.domain.traffic.priorities import FIRST_HISTORY_RANK, URGENT_RANK, Lane, history_rank
 from medmost.domain.traffic.rate_limits import MAX_FAST_RETRIES
-from medmost.domain.wait_reasons import REQUESTED_WAIT_REASONS, TRIAL_WAIT_REASONS, WaitReason
+from medmost.domain.wait_reasons import (
+    CONSENT_WAIT_REASONS,
+    REQUESTED_WAIT_REASONS,
+    TRIAL_WAIT_REASONS,
+    WaitReason,
+)
 from medmost.store.clock import CLOCK_TOLERANCE_SECONDS
 from medmost.store.filters import NO_FILTER, RecordFilter
 from medmost.store.transaction import MAX_IN_VALUES, Deferred, Rows, Transaction, is_shared, query_in
@@ -166,6 +171,8 @@ def remove(tx: Transaction, keys: Iterable[tuple[int, str]]) -> None:
         query_in(tx, "DELETE FROM delivery WHERE side = ? AND pair IN (?…)", (side,), pair_ids)
 
 
+AWAITS_PAPER = f"reason = '{WaitReason.PAPER_CONSENT}'"
+"""The exact predicate of the partial index `delivery_awaits_paper`."""
 _IS_WAITING = "state IN ('waiting', 'awaiting_answer')"
 """The exact predicate of the partial index `delivery_wait`. SQLite matches it textually."""
 _EXPIRED_WAITS = (
@@ -357,9 +364,11 @@ def pending(tx: Transaction) -> dict[str, int]:
 def next_wake(tx: Transaction) -> float | None:
     """Return the earliest time at which a wait or a lease expires, or None.
 
-    Deliveries that a safety stop or a stage holds are ignored, because only users can release them.
+    The waits for a safety stop, a stage or a consent are ignored, because only users can end them.
     """
-    held = ", ".join(f"'{reason}'" for reason in (WaitReason.STOP, *TRIAL_WAIT_REASONS))
+    held = ", ".join(
+        f"'{reason}'" for reason in (WaitReason.STOP, *TRIAL_WAIT_REASONS, *CONSENT_WAIT_REASONS)
+    )
     times = tx.execute(
         "SELECT MIN(lease_until) FROM delivery WHERE state = 'in_flight' "
         f"UNION ALL SELECT MIN(not_before) FROM delivery WHERE {_IS_WAITING} AND reason NOT IN ({held})"
@@ -411,6 +420,12 @@ def any_of_kind_waiting_for(tx: Transaction, side: str, kind: str, reason: str) 
     return tx.execute(query, (side, kind, reason)).fetchone() is not None
 
 
+def any_awaits_paper(tx: Transaction) -> bool:
+    """Return whether any delivery waits for `legal.paper_recipients`."""
+    query = f"SELECT 1 FROM delivery WHERE {AWAITS_PAPER} LIMIT 1"
+    return tx.execute(query).fetchone() is not None
+
+
 def count_waiting_for(tx: Transaction, reason: str) -> int:
     """Return the number of deliveries that are waiting for this reason."""
     query = "SELECT COUNT(*) FROM delivery WHERE state = 'waiting' AND side IN (?, ?) AND reason = ?"
@@ -422,6 +437,17 @@ def release_waiting(tx: Transaction, side: str, reasons: Sequence[str]) -> list[
     batches = [reasons[start : start + MAX_IN_VALUES] for start in range(0, len(reasons), MAX_IN_VALUES)]
     query = "UPDATE delivery SET state = 'due' WHERE state = 'waiting' AND side = ? AND reason IN ({})"
     return [tx.execute(query.format(",".join("?" * len(batch))), (side, *batch)) for batch in batches]
+
+
+def release_for_consent(tx: Transaction, patients: Iterable[bytes]) -> None:
+    """Mark the deliveries that wait for a new consent of these patients as due."""
+    query = (
+        "UPDATE delivery SET state = 'due' WHERE (pair, side) IN (SELECT pair, side FROM delivery "
+        "WHERE pair IN (SELECT id FROM pair WHERE patient_index IN (?…)) AND state || '' = 'waiting' "
+        f"AND reason IN ('{WaitReason.CONSENT}', '{WaitReason.PAPER_CONSENT}') "
+        "/*+ FOR UPDATE SKIP LOCKED */) RETURNING pair"
+    )
+    list(query_in(tx, query, (), sorted(patients)))
 
 
 def advance_history(tx: Transaction, patients: Sequence[bytes], now: float) -> None:

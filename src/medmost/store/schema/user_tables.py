@@ -22,7 +22,7 @@ link = Table(
     Column("policy_pair", INT64),
     Column("suspension", String, nullable=False, server_default=""),  # domain.consent.Suspension
     Column("age_limited", INT64, nullable=False, server_default="0"),  # 1: for a minor or a limited term
-    # The services that an online consent names, separated by spaces. NULL for a consent on paper.
+    # The scope of an online consent (see domain.consent_scope). NULL for a consent on paper.
     Column("recipients", String),
     Column("receipt", String),  # hash of the terms that applied when the consent was withdrawn
     # 1: the patient may have records whose bodies have not been read since the link was created or changed.

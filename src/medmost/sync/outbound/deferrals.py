@@ -12,6 +12,7 @@ from medmost.store.records.deliveries import Delivery
 from medmost.store.records.pairs import PairRow
 from medmost.sync.drift.held_fields import must_wait
 from medmost.sync.drift.labels import missing_labels
+from medmost.sync.outbound.consent_waits import wait_for_consent
 from medmost.sync.outbound.first_polls import FirstPolls
 from medmost.sync.pairs.disclosures import awaits_note_review
 from medmost.sync.pairs.owners import blocking_policy
@@ -22,6 +23,7 @@ from medmost.sync.pairs.working_set import WorkingSet
 
 FIRST_POLL_RETRY_SECONDS = 30.0  # seconds; completing the first polling cycle ends the wait early
 STAGE_RETRY_SECONDS = 60.0
+CONSENT_RETRY_SECONDS = 3600.0  # a new consent, or a restart with the recipient, ends the wait earlier
 
 
 class Claim:
@@ -90,6 +92,15 @@ def defers_write(claim: Claim, plan: Plan, polls: FirstPolls) -> bool:
         return False
     _read_source_again(claim)
     return True
+
+
+def defers_for_consent(claim: Claim, plan: Plan) -> bool:
+    """Postpone a first copy that the consent does not cover (rule: consent-covers-record)."""
+    is_new_copy = claim.side is Side.GOSUSLUGI and plan.merged.writes[claim.side].op == "create"
+    reason = wait_for_consent(claim.work, claim.row) if is_new_copy and not plan.retracts else None
+    if reason is not None:
+        claim.postpone(CONSENT_RETRY_SECONDS, reason)
+    return reason is not None
 
 
 def _revoke_exemption(claim: Claim) -> bool:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
+
 from medmost.domain.kinds import Kind
 from medmost.domain.record import Pair
 from medmost.domain.states import Presence
@@ -35,7 +37,7 @@ def awaits_clinic(work: WorkingSet, row: PairRow) -> bool:
     if is_citizens_booking:
         return False
     must_wait = is_disconnected(work, row) or is_recalled(pair, work.context.declared_kind(pair.kind))
-    return must_wait and not _replaces_copied_record(work, row)
+    return must_wait and not replaces_copied_record(work, row)
 
 
 def is_recalled(pair: Pair, kind: Kind) -> bool:
@@ -60,11 +62,13 @@ def has_had_copy(pair: Pair) -> bool:
     return pair.gosuslugi.presence != Presence.NEVER or pair.had_copy
 
 
-def _replaces_copied_record(work: WorkingSet, row: PairRow) -> bool:
+def replaces_copied_record(
+    work: WorkingSet, row: PairRow, was_copied: Callable[[Pair], bool] = has_had_copy
+) -> bool:
     """Return whether the clinic has entered a record again whose copy the same patient had."""
     kind = row.pair.kind
     deleted = work.closed_with_key(kind, row.key_index)
     return any(
-        has_had_copy(other.pair) and work.same_patient(other.patient_index, row.patient_index)
+        was_copied(other.pair) and work.same_patient(other.patient_index, row.patient_index)
         for other in (*work.with_key(kind, row.key_index), *filter(None, [deleted]))
     )

@@ -132,6 +132,7 @@ RECORD_STATE_LABELS: Final = Choices(
         "registered": CitizenLabel("Registered in REMD"),
         "registry": CitizenLabel("Awaiting registration in REMD"),
         "signature": CitizenLabel("Awaiting the doctor's signature"),
+        "uncovered": CitizenLabel("Not sent: your consent does not cover this record"),
         "waiting": CitizenLabel("Sending is not enabled yet"),
     }
 )
@@ -185,6 +186,10 @@ STATUS_LABELS: Final = Choices(
         ),
         "not_sent": CitizenLabel("These records are not sent to Gosuslugi."),
         "signature": CitizenLabel("Documents awaiting the doctor's signature: {detail}."),
+        "uncovered": CitizenLabel(
+            "Records that your consent does not cover: {detail}. They are sent after you accept the current "
+            "consent."
+        ),
         "silent_emias": CitizenLabel("EMIAS is not responding. Sending will resume automatically."),
         "silent_gosuslugi": CitizenLabel(
             "Gosuslugi is not accepting data right now. Sending will resume automatically."

@@ -12,6 +12,7 @@ from typing import Any
 
 import msgspec
 
+from medmost.domain.consent_scope import Scope
 from medmost.features.citizens.links.consent_template import Template, load_template
 from medmost.features.citizens.links.consent_terms import Terms, consent_text
 from medmost.i18n.names import Lang
@@ -24,7 +25,7 @@ class ConsentDocument(msgspec.Struct, frozen=True):
 
     Attributes:
         sha256: The hash of `text`.
-        recipients: The services that the text names in addition to the two systems.
+        scope: The recipients and the data types that the text names.
         template_digest: The hash of the template from which the text was built.
     """
 
@@ -32,7 +33,7 @@ class ConsentDocument(msgspec.Struct, frozen=True):
     lang: Lang
     text: str
     sha256: str
-    recipients: list[str]
+    scope: Scope
     template_digest: str
 
 
@@ -41,7 +42,7 @@ def document(lang: Lang, terms: Terms) -> ConsentDocument:
     template = load_template(terms.file)
     text = consent_text(terms, template, lang)
     digest = hashlib.sha256(text.encode()).hexdigest()
-    return ConsentDocument(str(template.version), lang, text, digest, terms.recipients, template.digest)
+    return ConsentDocument(str(template.version), lang, text, digest, terms.scope, template.digest)
 
 
 def record_consent(
@@ -60,7 +61,7 @@ def record_consent(
         "lang": read.lang,
         "sha256": read.sha256,
         "at": at.isoformat(),
-        "recipients": read.recipients,
+        "recipients": list(read.scope.recipients),
     }
     return details | ({"representative": representative} if representative else {})
 

@@ -64,6 +64,8 @@ _BY_WAIT_REASON: Final[dict[str, str]] = {
     WaitReason.FINAL: "not_final",
     WaitReason.REGISTRY: "registry",
     WaitReason.ORGANIZATION: "registry",
+    WaitReason.CONSENT: "uncovered",
+    WaitReason.PAPER_CONSENT: "uncovered",
     WaitReason.STAGE: "waiting",
     WaitReason.DRAFT: "waiting",
     WaitReason.HELD_FIELD: "paused",
@@ -311,6 +313,7 @@ def _missing_reason(
     if held := held + sum(state in ("checked", "correcting", "invalid", "refused") for state in states):
         return MissingReason(kind, "checked", str(held))
     for code, matching in (
+        ("uncovered", ("uncovered",)),
         ("signature", ("signature",)),
         ("coming", ("coming", "registry", "delayed", "paused", "waiting")),
         ("hidden", ("hidden",)),

@@ -11,6 +11,7 @@ from typing import Any, Final
 
 import msgspec
 
+from medmost.domain.consent_scope import Scope
 from medmost.domain.record import Side
 from medmost.domain.values.moscow_time import MOSCOW, moscow_time
 from medmost.features.citizens.citizen.choices import (
@@ -29,6 +30,7 @@ from medmost.features.citizens.links.consent_terms import (
     SERVICES,
     Terms,
     WithdrawalEffects,
+    uncovered_kinds,
     unnamed_recipients,
 )
 from medmost.i18n.labels import CitizenLabel
@@ -56,7 +58,8 @@ class ChoiceView(msgspec.Struct, frozen=True, kw_only=True):
     renewable: bool  # a new consent can replace the link
     since: str
     paper: bool  # the consent was given online, so it can be printed
-    unnamed: str  # the current recipients that the consent does not name
+    unnamed: str  # the recipients that get data although the consent does not name them
+    uncovered: str  # the data types whose new records wait for a consent that covers them
     updatable: bool  # this account can accept the current text in place of the link's consent
     replaces_representative: bool
     progress: tuple[int, int] | None
@@ -77,7 +80,8 @@ def choices_of(choices: list[PolicyChoice], lang: Lang, terms: Terms) -> list[Ch
             and choice.obstacle in ("ended", "too_young", "expired"),
             since=moscow_time(choice.link.created_at, lang) if choice.link else "",
             paper=bool(choice.link and choice.link.consent.get("by") == "esia"),
-            unnamed=", ".join(SERVICES[name] for name in unnamed_recipients(terms, choice.link))
+            unnamed=_unnamed(terms, choice.link.scope) if choice.link else "",
+            uncovered=", ".join(kind.title.text(lang) for kind in uncovered_kinds(terms, choice.link.scope))
             if choice.link
             else "",
             updatable=can_renew(choice),
@@ -86,6 +90,11 @@ def choices_of(choices: list[PolicyChoice], lang: Lang, terms: Terms) -> list[Ch
         )
         for choice in choices
     ]
+
+
+def _unnamed(terms: Terms, scope: Scope | None) -> str:
+    waiting = {kind.channel for kind in uncovered_kinds(terms, scope)}
+    return ", ".join(SERVICES[name] for name in unnamed_recipients(terms, scope) if name not in waiting)
 
 
 def part_of(number: str) -> str:

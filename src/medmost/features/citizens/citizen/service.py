@@ -41,6 +41,7 @@ from medmost.features.citizens.links.consent_terms import (
     Terms,
     consequences_of,
     store_receipt,
+    uncovered_kinds,
     unnamed_recipients,
 )
 from medmost.features.citizens.links.create import LinkRequest, open_link, rejection
@@ -50,7 +51,7 @@ from medmost.features.daily_work.status.schemas import Status
 from medmost.i18n.names import Lang
 from medmost.store.channels.citizen_reports import Topic
 from medmost.store.history import journal
-from medmost.store.records import links, patients
+from medmost.store.records import deliveries, links, patients
 from medmost.store.transaction import Transaction, lock_exclusive
 from medmost.sync.engine.engine import Engine
 from medmost.sync.engine.recovery import withdraw_durably
@@ -383,7 +384,7 @@ class CitizenService:
         journal.append(tx, self._context.writer, now, entry, [])
         link = links.by_id(tx, self._context.cipher, opened.id)
         if link is not None and link.consent == consented:
-            links.set_recipients(tx, opened.id, read.recipients)
+            self._set_scope(tx, link, read)
         else:  # the account's existing link was extended to this policy
             self._renew(tx, opened.id, choice, read, representative)
         return opened.id
@@ -404,7 +405,8 @@ class CitizenService:
             return
         now = self.now()
         link = linked.link
-        up_to_date = link.consent.get("version") == read.version and not unnamed_recipients(self.terms, link)
+        has_gap = unnamed_recipients(self.terms, link.scope) or uncovered_kinds(self.terms, link.scope)
+        up_to_date = link.consent.get("version") == read.version and not has_gap
         if up_to_date and not replaces_representative(linked):
             return
         consented = consent.record_consent(
@@ -412,9 +414,15 @@ class CitizenService:
         )
         link.consent = consented | {"previous": link.consent}
         links.save(tx, self._context.cipher, [link])
-        links.set_recipients(tx, link_id, read.recipients)
+        self._set_scope(tx, link, read)
         entry = {"act": "link.renew", "links": [link_id], "actor": CITIZEN, "consent": read.version}
         journal.append(tx, self._context.writer, now, entry, [])
+
+    def _set_scope(self, tx: Transaction, link: links.StoredLink, read: ConsentDocument) -> None:
+        """Record what the accepted text covers, and release the records that have waited for it."""
+        links.set_scope(tx, link.id, read.scope)
+        numbers = patients.group(tx, links.patient_index(self._context.cipher, link.policy_number))
+        deliveries.release_for_consent(tx, numbers)
 
     async def _catch_up(self, number: str) -> None:
         """Read the backlog from before the link, either now or when the systems are available again."""

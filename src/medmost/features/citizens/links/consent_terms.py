@@ -19,6 +19,7 @@ from medmost.app import TEMPLATES_DIR
 from medmost.config import Config
 from medmost.config.defaults import CONSENT_TEMPLATE
 from medmost.config.settings import LegalSettings, RetentionSettings
+from medmost.domain.consent_scope import Scope
 from medmost.domain.errors import Fatal
 from medmost.domain.kinds import Kind
 from medmost.domain.record import Side
@@ -66,6 +67,11 @@ class Terms(msgspec.Struct, frozen=True, kw_only=True):
         """The keys of `SERVICES` that receive personal data."""
         used = {kind.channel for kind in self.sent_kinds} | ({"ferzl"} if self.ferzl else set())
         return [name for name in SERVICES if name in used]
+
+    @property
+    def scope(self) -> Scope:
+        """The scope of a consent to the current text."""
+        return Scope(tuple(self.recipients), {kind.name: kind.channel for kind in self.sent_kinds})
 
 
 def terms_of(config: Config, mappings: Mapping[str, KindMapping]) -> Terms:
@@ -209,16 +215,18 @@ def stored_receipt(tx: Transaction, link: links.StoredLink) -> dict[Lang, Withdr
 
 # ---------------------------------------------------------------- existing consents
 class ConsentGaps(msgspec.Struct, frozen=True):
-    """The active consents that do not name a current recipient.
+    """The active consents that do not cover a current recipient or data type.
 
     Attributes:
         online, paper: The number of affected consents of each type.
         by_recipient: The number of affected consents for each key of `SERVICES`.
+        by_kind: The number of consents under which the new records of each data type wait.
     """
 
     online: int = 0
     paper: int = 0
     by_recipient: dict[str, int] = {}
+    by_kind: dict[str, int] = {}
 
     @property
     def total(self) -> int:
@@ -227,24 +235,30 @@ class ConsentGaps(msgspec.Struct, frozen=True):
 
 def find_gaps(tx: Transaction, terms: Terms) -> ConsentGaps:
     """Count the affected consents. A paper consent is taken to name `legal.paper_recipients`."""
-    if not terms.recipients:
-        return ConsentGaps()
     online = 0
     paper = 0
     by_recipient = Counter[str]()
-    for named, count in links.count_by_recipients(tx).items():
-        covered = terms.legal.paper_recipients if named is None else named.split()
-        if missing := [name for name in terms.recipients if name not in covered]:
-            by_recipient.update(dict.fromkeys(missing, count))
-            online, paper = (online, paper + count) if named is None else (online + count, paper)
-    return ConsentGaps(online, paper, dict(by_recipient))
+    by_kind = Counter[str]()
+    for scope, count in links.count_by_scope(tx):
+        recipients = unnamed_recipients(terms, scope)
+        kinds = uncovered_kinds(terms, scope)
+        if recipients or kinds:
+            by_recipient.update(dict.fromkeys(recipients, count))
+            by_kind.update({kind.name: count for kind in kinds})
+            online, paper = (online, paper + count) if scope is None else (online + count, paper)
+    return ConsentGaps(online, paper, dict(by_recipient), dict(by_kind))
 
 
-def unnamed_recipients(terms: Terms, link: links.StoredLink) -> list[str]:
-    """Return the current recipients that the consent of one link does not name."""
-    online = link.consent.get("by") == "esia"
-    named = link.consent.get("recipients", ()) if online else terms.legal.paper_recipients
+def unnamed_recipients(terms: Terms, scope: Scope | None) -> list[str]:
+    """Return the current recipients that a consent does not name. The scope of a paper is None."""
+    named = terms.legal.paper_recipients if scope is None else scope.recipients
     return [name for name in terms.recipients if name not in named]
+
+
+def uncovered_kinds(terms: Terms, scope: Scope | None) -> list[Kind]:
+    """Return the data types whose new records wait under a consent. The scope of a paper is None."""
+    covered = scope or Scope(terms.legal.paper_recipients)
+    return [kind for kind in terms.kinds if kind.belongs_to_clinic and not covered.covers(kind)]
 
 
 class GapMonitor:

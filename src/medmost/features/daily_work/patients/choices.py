@@ -28,6 +28,10 @@ _EXPLANATIONS: Final = {
     "never_linked": (Label("the policy has never been linked"), _CONSENT),
     "withdrawn": (Label("the consent was withdrawn"), _CONSENT),
     "consent_ended": (Label("the consent is no longer valid"), _CONSENT),
+    "uncovered": (
+        Label("the consent does not cover this data type or its recipient"),
+        Label("The citizen can accept the current consent at your /link address."),
+    ),
     "link_refused": (Label("the link was rejected"), _CONSENT),
     "link_waiting": (Label("the link awaits verification in EMIAS"), _AUTOMATIC),
     "suspended": (Label("a link is suspended"), Label("A consent officer reviews it under “Consents”.")),

@@ -125,6 +125,8 @@ def _delivery_cause(
         code = "dead"
     elif code == "coming" and delivery.reason.startswith((WaitReason.PARENT, WaitReason.PREVIOUS_HOLDER)):
         code = "parent"
+    elif code == "uncovered" and delivery.reason == WaitReason.PAPER_CONSENT:
+        code = "paper_recipients"
     elif code in ("coming", "delayed") and is_failing:
         code = "failing"
     elif code == "registry" and "remd" in status.channels_without_address:

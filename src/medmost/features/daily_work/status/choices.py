@@ -23,7 +23,7 @@ PROBLEM_LABELS: Final = Choices(
     {
         "approval": Label("awaiting your approval"),
         "certificate": Label("certificate expires"),
-        "consent": Label("consents do not name every recipient"),
+        "consent": Label("consents do not cover every recipient and data type"),
         **{name: cause.label for name, cause in CAUSES.items()},
         "denied": Label("access denied"),
         "outage": Label("unreachable"),

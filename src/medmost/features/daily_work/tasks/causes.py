@@ -133,6 +133,17 @@ CAUSES: Final = {
         severity=CRITICAL,
         command="failed-deliveries retry",
     ),
+    "paper_recipients": Cause(
+        Label("new records are waiting, because paper consents do not cover REMD"),
+        "MM-LINK-RECIPIENT",
+        Label(
+            "If your paper consent form names REMD as a recipient, add it to this list under [legal] in "
+            'medmost.toml, and restart medmost: paper_recipients = ["remd"]. If the form does not name REMD, '
+            "ask the citizens to accept the current consent at /link."
+        ),
+        Party.SHIFT_LEAD,
+        CRITICAL,
+    ),
     "labels": Cause(
         Label("new records are waiting, because labels cannot be read"),
         "",

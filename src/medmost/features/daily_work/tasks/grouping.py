@@ -49,7 +49,13 @@ _IDENTITY_STEPS: Final = {
     Problem("link", POLICY, Suspension.IDENTITY_CHANGED.value),
     Problem("link", POLICY, Suspension.OTHER_PERSON.value),
 }
-_ACROSS_KINDS: Final = {"report": "report", "disputed": "report", "dead": "dead", "foreign": "foreign"}
+_ACROSS_KINDS: Final = {
+    "report": "report",
+    "disputed": "report",
+    "dead": "dead",
+    "foreign": "foreign",
+    "paper_recipients": "paper_recipients",
+}
 _WITH_SEVERAL_CAUSES: Final = (Party.CLINIC, Party.PORTAL, "report")
 _ORDER: Final = {cause: position for position, cause in enumerate(CAUSES)}
 

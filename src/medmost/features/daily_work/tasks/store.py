@@ -16,7 +16,7 @@ from medmost.store.channels.documents import OVERDUE_AFTER_SECONDS
 from medmost.store.controls.task_items import ACCEPTED
 from medmost.store.controls.task_notes import ItemKey
 from medmost.store.controls.trials import PATIENCE_SETTING
-from medmost.store.records.deliveries import IS_FAILED
+from medmost.store.records.deliveries import AWAITS_PAPER, IS_FAILED
 from medmost.store.transaction import Transaction, query_in
 
 URGENT: Final = SEVERITIES.index(CRITICAL)
@@ -41,6 +41,7 @@ _PATIENCE: Final = f"(SELECT CAST(value AS FLOAT) FROM setting WHERE name = '{PA
 _SOURCES: Final = {
     "conflict": _Source("conflict WHERE state = 'open'", "opened_at", "field"),
     "dead": _Source(f"delivery WHERE {IS_FAILED}", "first_at", "side"),
+    "paper_recipients": _Source(f"delivery WHERE {AWAITS_PAPER}", "first_at"),
     "link": _Source(
         "link WHERE suspension > '' AND suspension != '' AND suspension != 'unchecked' AND state = 'active'",
         "suspended_at",

@@ -16,7 +16,12 @@ from medmost.domain.merge import WHOLE_RECORD
 from medmost.domain.reasons import Reason
 from medmost.domain.record import BOTH, Doc, Side
 from medmost.domain.states import Loss, PairState, Presence
-from medmost.domain.wait_reasons import BOOKED_SLOT_WAIT_REASONS, DOCUMENT_WAIT_REASONS, WaitReason
+from medmost.domain.wait_reasons import (
+    BOOKED_SLOT_WAIT_REASONS,
+    CONSENT_WAIT_REASONS,
+    DOCUMENT_WAIT_REASONS,
+    WaitReason,
+)
 from medmost.store.records import causes, conflicts, deliveries, gaps, pair_queries, pairs, patients
 from medmost.store.records import refs as record_refs
 from medmost.store.transaction import Transaction
@@ -182,6 +187,8 @@ def duplicate_owner(owners: Sequence[KnownPair]) -> KnownPair | None:
 def _awaited_step(kind: Kind, known_pair: KnownPair) -> str | None:
     if not known_pair.reasons.isdisjoint(BOOKED_SLOT_WAIT_REASONS):
         return SECOND_ENTRY
+    if not known_pair.reasons.isdisjoint(CONSENT_WAIT_REASONS):
+        return PairState.NO_CONSENT.value
     return DOCUMENT if awaits_document(kind, known_pair) else None
 
 

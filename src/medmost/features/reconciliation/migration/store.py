@@ -6,7 +6,12 @@ from collections.abc import Sequence
 from typing import Final
 
 from medmost.domain.traffic.priorities import FIRST_HISTORY_RANK, Priority, last_rank
-from medmost.domain.wait_reasons import DOCUMENT_WAIT_REASONS, TRIAL_WAIT_REASONS, WaitReason
+from medmost.domain.wait_reasons import (
+    CONSENT_WAIT_REASONS,
+    DOCUMENT_WAIT_REASONS,
+    TRIAL_WAIT_REASONS,
+    WaitReason,
+)
 from medmost.store.transaction import Transaction
 
 PAGE_SIZE: Final = 4000
@@ -14,6 +19,7 @@ _MIN_RANK: Final = -(2**62)
 _PENDING: Final = ("due", "in_flight", "waiting", "awaiting_answer")
 _HELD: Final = (
     *TRIAL_WAIT_REASONS,
+    *CONSENT_WAIT_REASONS,
     WaitReason.HELD_FIELD,
     WaitReason.STOP,
     WaitReason.PARENT,

@@ -154,7 +154,7 @@ def _count_population(tx: Transaction, kind: Kind) -> int:
     if kind.is_policy:
         by_state = counts.by_kind(tx, "pair").get(kind.name, {})
         return sum(number for state, number in by_state.items() if state != PairState.CLOSED)
-    return sum(links.count_by_recipients(tx).values()) if kind.personal else 0
+    return sum(count for __, count in links.count_by_scope(tx)) if kind.personal else 0
 
 
 def recorded_profile(trial: Trial) -> Profile:

@@ -104,13 +104,19 @@ def _check_recipients(tx: Transaction, terms: Terms) -> Iterator[CheckFinding]:
     gaps = find_gaps(tx, terms)
     if not gaps.total:
         return
-    counts = ", ".join(f"{SERVICES[name]}: {count}" for name, count in gaps.by_recipient.items())
+    missing = {SERVICES[name]: count for name, count in gaps.by_recipient.items()} | gaps.by_kind
+    counts = ", ".join(f"{name}: {count}" for name, count in missing.items())
+    message = _(
+        "consents that do not cover every recipient and data type: {total} ({counts}); online: {online}, "
+        "on paper: {paper}"
+    ).format(total=gaps.total, counts=counts, online=gaps.online, paper=gaps.paper)
+    if gaps.by_kind:
+        message = _("{message}. Under these consents, new records of these types wait: {kinds}").format(
+            message=message, kinds=", ".join(gaps.by_kind)
+        )
     yield _finding(
         UNNAMED_RECIPIENT,
-        _(
-            "consents that do not name every recipient: {total} ({counts}); online: {online}, on paper: "
-            "{paper}"
-        ).format(total=gaps.total, counts=counts, online=gaps.online, paper=gaps.paper),
+        message,
         _(
             "ask the citizens to renew their consent at /link, or disable the channel; "
             "list the recipients that the paper form names in legal.paper_recipients"

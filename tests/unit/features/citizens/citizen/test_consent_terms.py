@@ -68,7 +68,7 @@ def test_consent_matches_every_combination_of_channels(lang: Lang) -> None:
         records, recipients, continues, retained = (
             lines for is_list, lines in presenters.paragraphs(read.text) if is_list
         )
-        assert set(read.recipients) == enabled, channels
+        assert set(read.scope.recipients) == enabled, channels
         assert len(recipients) == 2 + len(enabled), channels
         for name, title in NAMES.items():
             assert (title in " ".join(recipients)) == (title in read.text) == (name in enabled), channels

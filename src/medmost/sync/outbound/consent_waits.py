@@ -1,0 +1,52 @@
+"""Decide whether a record waits for a consent that covers it (rule: consent-covers-record).
+
+Only a first copy waits. A copy that the recipient already has is still corrected and retracted.
+"""
+
+from __future__ import annotations
+
+from functools import partial
+
+from medmost.domain.consent_scope import Scope
+from medmost.domain.record import Pair, Side
+from medmost.domain.wait_reasons import WaitReason
+from medmost.store.channels import documents
+from medmost.store.records import deliveries, wakeups
+from medmost.store.records.pairs import PairRow
+from medmost.store.transaction import Transaction
+from medmost.sync.pairs.context import Context
+from medmost.sync.pairs.first_copies import has_had_copy, replaces_copied_record
+from medmost.sync.pairs.working_set import WorkingSet
+
+
+def wait_for_consent(work: WorkingSet, row: PairRow) -> WaitReason | None:
+    """Return a wait reason if the patient's consent does not cover the creation of a copy."""
+    pair = row.pair
+    context = work.context
+    kind = context.declared_kind(pair.kind)
+    if not kind.belongs_to_clinic or pair.requested:
+        return None
+    status = work.link_status(row.patient_index)
+    if status is None or (status.scope or Scope(context.paper_recipients)).covers(kind):
+        return None
+    if _has_reached_recipient(work, pair) or replaces_copied_record(
+        work, row, partial(_has_reached_recipient, work)
+    ):
+        return None
+    return WaitReason.PAPER_CONSENT if status.scope is None else WaitReason.CONSENT
+
+
+def _has_reached_recipient(work: WorkingSet, pair: Pair) -> bool:
+    """Return whether a record has had a copy. A copy from before the change to REMD does not count."""
+    if work.context.declared_kind(pair.kind).sole_writer_sides:
+        return documents.registered_edition(work.tx, pair.id) is not None
+    return has_had_copy(pair)
+
+
+def release_paper_consents(tx: Transaction, context: Context) -> None:
+    """End the waits for `legal.paper_recipients` if that setting now covers every data type."""
+    paper = Scope(context.paper_recipients)
+    kinds = (mapping.kind for mapping in context.mappings.values())
+    is_covered = all(paper.covers(kind) for kind in kinds if kind.belongs_to_clinic)
+    if is_covered and deliveries.any_awaits_paper(tx):
+        wakeups.release(tx, Side.GOSUSLUGI.value, [WaitReason.PAPER_CONSENT])

@@ -42,7 +42,6 @@ DERIVED_SETTINGS = {
     "folder",
     "references",
     "file_digests",
-    "legal.in_person_services_set",
     "state.path",
     "deliver.batched_in_flight",
 }

@@ -9,7 +9,6 @@ from __future__ import annotations
 import html
 import re
 import sys
-import tomllib
 from xml.etree import ElementTree
 
 import pytest
@@ -106,9 +105,6 @@ def complete_settings(systems):
         "MEDMOST_LEGAL__POLICY_BASIS": "Учебный договор № 1",
         "MEDMOST_LEGAL__BOOKING_BASIS": "Учебный договор № 1",
         "MEDMOST_LEGAL__PAPER_RECIPIENTS": "remd,fer",
-        "MEDMOST_LEGAL__IN_PERSON_SERVICES": ",".join(
-            tomllib.loads(manual_block("[legal]"))["legal"]["in_person_services"]
-        ),
     }
 
 

@@ -90,7 +90,7 @@ class RolloutSite(Site):
         for old, new in (
             ('name = "test"', 'name = "stand"'),
             ('operator = ""', 'operator = "Поликлиника"'),
-            ('policy_basis = ""', 'in_person_services = []\npolicy_basis = "Договор"'),
+            ('policy_basis = ""', 'policy_basis = "Договор"'),
         ):
             settings = settings.replace(old, new)
         (directory / "medmost.toml").write_text(settings)

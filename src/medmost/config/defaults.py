@@ -56,14 +56,9 @@ operator = ""                     # наименование и адрес оп�
 policy_basis = ""                 # основание передачи сведений о полисах / legal basis for policies
 # paper_recipients = ["remd"]     # сервисы, названные в бумажном согласии / services that the paper consent form names
 unlinked_bookings = "decline"     # записи без подключённого полиса / bookings without a link: forward | decline | ignore
-# Результаты, которые врач сообщает лично; [] — таких нет. Пример: ВИЧ по справочникам 11.1070 и 11.1080
-# Results that a doctor must communicate in person, or [] for none. Example: HIV in 11.1070 and 11.1080
-# in_person_services = [
-#   "A09.05.228", "A26.05.021", "A26.05.022", "A26.06.048", "A26.06.049", "A26.06.133", "A26.21.028",
-#   "B03.014.001", "B03.014.005",
-#   "1126390", "1126408", "1126416", "1126424", "1126432", "1126440", "1126457", "1126465",
-#   "1126473", "1126481", "1126499", "1127869", "1134865", "1167162", "1170307",
-# ]
+# Тесты на ВИЧ скрываются всегда. Коды других результатов, которые врач сообщает лично:
+# HIV tests are always withheld. The codes of other results that a doctor must communicate in person:
+# in_person_services = []
 
 [notices]
 quiet = 15                        # секунд тишины до уведомления о сбое / seconds before an outage is reported

@@ -138,8 +138,6 @@ class _RawConfig:
             table["base_url"] = table["base_url"].rstrip("/")
         if "in_flight" in (deliver := self.values.get("deliver", {})):
             deliver["batched_in_flight"] = deliver["in_flight"]
-        if "in_person_services" in (legal := self.values.get("legal", {})):
-            legal["in_person_services_set"] = True
         if profile := self.values.get("gate", {}).get("defaults", {}).get("profile"):
             self.values["gate"].setdefault("profile", profile)
         config = msgspec.convert(self.values, Config, dec_hook=path_hook, builtin_types=(bytes,))

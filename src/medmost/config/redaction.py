@@ -23,7 +23,6 @@ def describe(config: Config) -> dict[str, Any]:
     redacted = _redact(config, (), config.references)
     redacted.pop("references")
     redacted.pop("file_digests")
-    redacted["legal"].pop("in_person_services_set")
     redacted["deliver"].pop("batched_in_flight")
     return dict(redacted)
 

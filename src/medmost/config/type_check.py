@@ -28,7 +28,6 @@ _TYPE_NAMES: dict[Any, Message] = {
 _OWN_CODES: Key = ("systems", "gosuslugi", "remd", "codes")
 _DERIVED_FIELDS: dict[Key, set[str]] = {
     (): {"folder", "references", "file_digests"},
-    ("legal",): {"in_person_services_set"},
     ("state",): {"path"},
     ("deliver",): {"batched_in_flight"},
 }

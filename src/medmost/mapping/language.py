@@ -188,6 +188,7 @@ class KindRule(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=
     on_rejection: dict[str, dict[str, str | None]] = msgspec.field(default_factory=dict, name="on_refused")
     on_refused_move: str | None = None
     review: dict[Side, Review] = {}
+    standard_sentences: tuple[NonEmptyString, ...] = ()  # they mention HIV, but withhold no result
     unknown: Literal["keep"] = "keep"  # unmapped fields are preserved; there is no other option
     constants: tuple[Constant, ...] = ()
     # side -> path of a part ("." for the top level); any other member in such a part holds the record

@@ -157,13 +157,15 @@ def _one_way(rule: KindRule, source: Side) -> KindRule:
 
 
 def with_in_person_services(
-    mappings: dict[str, KindMapping], services: Sequence[str]
+    mappings: dict[str, KindMapping], services: Sequence[str], standard_sentences: Sequence[str] = ()
 ) -> dict[str, KindMapping]:
-    """Return the mappings with the results of these services withheld."""
-    if not services or "result" not in mappings:
+    """Return the mappings with the results of these services withheld, and these sentences ignored."""
+    if "result" not in mappings:
         return mappings
     result = mappings["result"]
-    return mappings | {"result": result.with_rule(withholding_services(result.rule, services))}
+    sentences = tuple(sorted({*result.rule.standard_sentences, *standard_sentences}))
+    rule = msgspec.structs.replace(withholding_services(result.rule, services), standard_sentences=sentences)
+    return mappings | {"result": result.with_rule(rule)}
 
 
 def kind_files(folder: Path | None) -> list[Path]:

@@ -65,9 +65,12 @@ def widens(old: dict[str, Any], new: dict[str, Any]) -> bool:
 
 
 def changes_restrictions(old: dict[str, Any], new: dict[str, Any]) -> bool:
-    """Return whether an existing field withholds other values, which also affects valid records."""
+    """Return whether other records are withheld, which also affects valid records."""
     known = _fields(old)
-    return any(change.word == "withhold" and change.field in known for change in changes(old, new))
+    return any(
+        change.word == "standard_sentences" or (change.word == "withhold" and change.field in known)
+        for change in changes(old, new)
+    )
 
 
 def _is_inert(kind: str, field: dict[str, Any]) -> bool:
@@ -81,7 +84,7 @@ def _is_inert(kind: str, field: dict[str, Any]) -> bool:
 
 def _only_accepts_more(change: RuleChange) -> bool:
     # These keywords decide which records are held or paired. They do not change the value of any field.
-    if not change.field and change.word.startswith(("on_refused", "clinical_parts")):
+    if not change.field and change.word.startswith(("on_refused", "clinical_parts", "standard_sentences")):
         return True
     if not change.field and change.word in ("moved_to", "review") and change.was is None:
         return True

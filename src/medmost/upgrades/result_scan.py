@@ -11,17 +11,15 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Final
 
-from medmost.domain.marks import RESULT
 from medmost.domain.record import Pair
 from medmost.domain.states import Presence
 from medmost.domain.visibility import is_on_display
-from medmost.mapping.restrictions import covers_hiv
 from medmost.store.controls import result_review
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.commit import finish
 from medmost.sync.pairs.context import Context
-from medmost.sync.pairs.disclosures import has_unreviewed_note, restrict_by_name
+from medmost.sync.pairs.disclosures import has_unreviewed_note, lacks_order_names, restrict_by_name
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 
@@ -59,18 +57,10 @@ def has_copy_without_values(pair: Pair) -> bool:
     return is_unread and is_on_display(pair) and not source.restricted
 
 
-def _withholds_hiv(context: Context) -> bool:
-    return covers_hiv(context.mappings[RESULT].rule)
-
-
 def _check_names(work: UnitOfWork, row: PairRow) -> bool:
     if restrict_by_name(work.context, row.pair):
         replan(work, row)
-    return False
-
-
-def _may_disclose(context: Context) -> bool:
-    return RESULT in context.normalized_kinds or _withholds_hiv(context)
+    return lacks_order_names(work.context, row.pair)
 
 
 def _needs_read(work: UnitOfWork, row: PairRow) -> bool:
@@ -78,7 +68,7 @@ def _needs_read(work: UnitOfWork, row: PairRow) -> bool:
 
 
 CHECKS: Final = (
-    Check(_withholds_hiv, _check_names),
-    Check(_may_disclose, _needs_read),
+    Check(lambda _: True, _check_names),
+    Check(lambda _: True, _needs_read),
 )
 """The checks, in the order in which they run on each result."""

@@ -110,7 +110,7 @@ def app_of(env: MemoryEnv, folder: Path, config: Config = CONFIG) -> App:
         subscribe=_no_subscription,
         throughput=Throughput(),
         drafts=DraftBuilder(env.context, load_editions(), own_codes=own_codes),
-        in_person_codes=InPersonCodes(config.legal.in_person_services, DictionaryCache(), own_codes),
+        in_person_codes=InPersonCodes(config.legal.withheld_services, DictionaryCache(), own_codes),
     )
 
 

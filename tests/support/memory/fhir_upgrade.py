@@ -34,7 +34,8 @@ def read_with_shared_notes(patch: pytest.MonkeyPatch) -> None:
     )
     patch.setattr(context, "_distinguishing_methods", lambda _: {})
     patch.setattr(context, "_fasting_status", lambda _: "")
-    patch.setattr(restrictions, "names_of_tests", lambda *_: [])
+    patch.setattr(restrictions, "names_hiv", lambda _: False)
+    patch.setattr(normalize, "order_titles", lambda _: {})
     patch.setattr(disclosures, "specimen_notes_in", lambda _: set())
 
 

@@ -1,22 +1,23 @@
-"""If the list of in-person services covers HIV tests, they are withheld by their names too."""
+"""HIV tests are always withheld: by their codes, their names and the sentences that mention them."""
 
 from __future__ import annotations
 
-import re
-
 import pytest
 
+from medmost.config import load_config
+from medmost.domain.hiv_names import HIV_CODES, names_hiv
 from medmost.domain.record import Side
 from medmost.features.federal.documents.dictionaries.readers import read_dictionaries
-from medmost.mapping.hiv_names import HIV_CODES, names_hiv
 from medmost.mapping.load import with_in_person_services
 from medmost.mapping.restrictions import ASSIGNING_DICTIONARIES, CodeList, assigned_codes
+from support.config_files import ENVIRON, write_config
 from support.memory.app import mappings
 from support.memory.fhir_clinic import MAPPINGS, FhirClinic, observation, patient, ref, report
 from support.memory.patients import result
-from support.paths import ROOT, SHARED
+from support.paths import SHARED
 
 HIV_ROW = {"name": "Антитела к ВИЧ 1/2 и антиген p24", "value": "обнаружены"}
+FOOTER = "Результат теста на ВИЧ сообщает только врач."
 POLICY = "7756410834123459"
 
 
@@ -35,6 +36,16 @@ POLICY = "7756410834123459"
             "p24HIV",
             "ВИЧинфекция",
         ),
+        *(
+            "Ф-50",
+            "ф50",
+            "Ф. 50",
+            "Кровь на форму 50",
+            "форма № 50",
+            "Ф\N{EN DASH}50, RW",
+            "результат формы 50",
+        ),
+        *("Анализ на СПИД", "Центр СПИДа", "антиСПИД", "В\N{SOFT HYPHEN}ИЧ"),
         *("АТкВИЧ", "HIVp24", "aHIV 1/2", "ВИЧскрининг", "HIVcombiPT", "скринингВИЧ"),
         "\N{LATIN CAPITAL LETTER B}ИЧ",
         "\N{CYRILLIC CAPITAL LETTER EN}IV",
@@ -61,6 +72,9 @@ def test_name_of_an_hiv_test(name: str) -> None:
             ["Археология"],
         ),
         *(["hives"], ["archive"], ["Chives IgE"], ["ВПЧ 16"], ["Первичный иммунодефицит"]),
+        *(["CH50"], ["СА-50"], ["ГФ-50"], ["Ф-500"], ["трикуспидальный"], ["спидометр"], ["Вичугская ЦРБ"]),
+        *(["формула 50 клеток"], ["овальной формы 50 на 30"], ["Незрелые формы 50"], ["форма 50 %"]),
+        *(["форма 50х30"], ["ф 50 мм"], ["Ф", "50"]),
         ["Первичные иммунодефициты человека"],
         ["Скрининг иммунодефицита", "Человеческий лейкоцитарный антиген"],
     ],
@@ -69,28 +83,73 @@ def test_other_names(names: list[str]) -> None:
     assert not names_hiv(names)
 
 
-def reading(services: list[str], **fields):
-    mapping = with_in_person_services(mappings(), services)["result"]
+def reading(services: list[str], standard: tuple[str, ...] = (), **fields):
+    mapping = with_in_person_services(mappings(), services, standard)["result"]
     return mapping.read(Side.EMIAS, result(POLICY, "d", **fields))
 
 
+@pytest.mark.parametrize("value", [None, "[]", "A26.06.041"])
+def test_setting_only_adds_to_the_hiv_codes(tmp_path, value: str | None) -> None:
+    write_config(tmp_path)
+    legal = load_config(
+        tmp_path, ENVIRON | ({"MEDMOST_LEGAL__IN_PERSON_SERVICES": value} if value else {})
+    ).legal
+    assert set(legal.withheld_services) == {*HIV_CODES, *legal.in_person_services}
+    assert reading(list(legal.withheld_services), code="A26.06.049.001").restricted
+
+
 @pytest.mark.parametrize(
-    ("services", "is_withheld"),
+    ("fields", "sentences"),
     [
-        *((entries, True) for entries in (["A26.06.049"], ["А26.06"], ["A26.06.049.001"], ["1170307"])),
-        *((entries, True) for entries in (["HIV1/2"], ["ВИЧ"], ["*|HIV-AB"])),
-        *((entries, False) for entries in ([], ["A26.06.041"], ["S-068"], ["A26.06.0490"])),
+        ({"observations": [HIV_ROW], "conclusion": FOOTER}, ()),
+        ({"title": "ВИЧ, скрининг"}, ()),
+        ({"conclusion": "Гемолиза нет. ИФА на ВИЧ положительный\nПовторить"}, ("ИФА на ВИЧ положительный",)),
+        ({"conclusion": "Найден вирус\nиммунодефицита"}, ("Найден вирус иммунодефицита",)),
+        ({"conclusion": f"{FOOTER}\nВИРУС\nИММУНОДЕФИЦИТА"}, ()),
+        ({"observations": [{"name": "Комментарий", "value": "ВИЧ обнаружен"}]}, ("ВИЧ обнаружен",)),
+        ({"cancel_reason": "Повторить Ф-50"}, ("Повторить Ф-50",)),
     ],
 )
-def test_names_count_only_if_the_list_covers_hiv(services: list[str], is_withheld: bool) -> None:
-    for fields in ({"observations": [HIV_ROW]}, {"title": "ВИЧ, скрининг"}):
-        found = reading(services, **fields)
-        assert (found.restricted, found.is_restricted_by_name) == (is_withheld, is_withheld)
+def test_names_and_texts_withhold_without_a_list(fields: dict, sentences: tuple[str, ...]) -> None:
+    found = reading([], **fields)
+    assert (found.restricted, found.is_restricted_by_name, found.sentences) == (True, True, sentences)
 
 
-def test_conclusions_and_values_are_not_names() -> None:
-    row = {"name": "Комментарий", "value": "сдать кровь на ВИЧ"}
-    assert not reading(["A26.06.049"], conclusion="Раздел: ВИЧ", observations=[row]).restricted
+@pytest.mark.parametrize(
+    ("fields", "is_withheld"),
+    [
+        ({"conclusion": f"Норма. {FOOTER}"}, False),
+        ({"conclusion": FOOTER.upper().replace(" ", "\n  ", 3).rstrip(".")}, False),
+        ({"conclusion": f"Калий: {FOOTER}", "observations": [{"name": "Калий", "value": "4"}]}, False),
+        ({"conclusion": f"Примечание к результату: {FOOTER}"}, False),
+        ({"conclusion": "Врач сообщает: гепатиты; ВИЧ; сифилис."}, False),
+        ({"conclusion": "ВИЧ; положительно"}, True),
+        ({"conclusion": f"{FOOTER} Антитела к ВИЧ обнаружены."}, True),
+        ({"conclusion": f"{FOOTER.rstrip('.')}: он положительный"}, True),
+        ({"title": FOOTER}, True),
+    ],
+)
+def test_listed_sentence_does_not_count(fields: dict, is_withheld: bool) -> None:
+    assert reading([], (FOOTER, "Врач сообщает: гепатиты; ВИЧ; сифилис"), **fields).restricted is is_withheld
+
+
+@pytest.mark.parametrize("name", ["Антитела к ВИЧ", "Калий"])
+@pytest.mark.parametrize("place", ["order", "parent", "reference", "contained", "comment"])
+async def test_fhir_result_is_named_by_its_orders_and_comments(place: str, name: str) -> None:
+    def order(id_: str, **members) -> dict:
+        code = {"text": name if place == id_ else "Серология"}
+        return {"resourceType": "ServiceRequest", "id": id_, "status": "completed", "code": code} | members
+
+    reference = ref("ServiceRequest/order") | ({"display": name} if place == "reference" else {})
+    clinic = FhirClinic(
+        patient(),
+        order("parent"),
+        order("order", basedOn=[ref("ServiceRequest/parent")]),
+        observation(valueString="обнаружены", note=[{"text": name if place == "comment" else "Повторно"}]),
+        report("Observation/o", basedOn=[reference, ref("#contained")], contained=[order("contained")]),
+    )
+    doc = (await clinic.record("result", "r")).doc
+    assert MAPPINGS["result"].read(Side.EMIAS, doc).restricted is ("ВИЧ" in name)
 
 
 def test_name_is_not_the_reason_if_a_code_is_listed_and_gives_no_code() -> None:
@@ -104,9 +163,7 @@ async def test_name_of_a_fhir_panel_that_has_no_row(panel: str, is_withheld: boo
     clinic = FhirClinic(
         patient(),
         observation("panel", code={"text": panel}, hasMember=[ref("Observation/o")]),
-        observation(
-            code={"text": "Антитела"}, valueString="обнаружены", note=[{"text": "ВИЧ не исследован"}]
-        ),
+        observation(code={"text": "Антитела"}, valueString="обнаружены"),
         report("Observation/panel"),
     )
     mapping = with_in_person_services(MAPPINGS, ["A26.06.049"])["result"]
@@ -142,12 +199,6 @@ async def test_title_of_a_larger_report_does_not_withhold_one_of_its_values(tmp_
         tmp_path, compiled=with_in_person_services(MAPPINGS, ["A26.06.049"])
     ) as app:
         assert await app.states("result") == {"withheld": 1, "level": 1}
-
-
-@pytest.mark.parametrize("page", ["docs/en/going-live.md", "docs/ru/going-live.md"])
-def test_codes_are_those_of_the_manual(page: str) -> None:
-    listed = re.search(r"in_person_services = \[\n(.*?)\]", (ROOT / page).read_text(), re.DOTALL)[1]
-    assert tuple(re.findall(r'"(.+?)"', listed)) == HIV_CODES
 
 
 @pytest.mark.slow

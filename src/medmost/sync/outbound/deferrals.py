@@ -14,7 +14,7 @@ from medmost.sync.drift.held_fields import must_wait
 from medmost.sync.drift.labels import missing_labels
 from medmost.sync.outbound.consent_waits import wait_for_consent
 from medmost.sync.outbound.first_polls import FirstPolls
-from medmost.sync.pairs.disclosures import awaits_note_review
+from medmost.sync.pairs.disclosures import awaits_note_review, lacks_order_names
 from medmost.sync.pairs.owners import blocking_policy
 from medmost.sync.pairs.planning import Plan, plan_pair
 from medmost.sync.pairs.replan import replan
@@ -127,6 +127,9 @@ def _may_have_changed_unseen(claim: Claim, op: str, polls: FirstPolls) -> bool:
     pair = claim.row.pair
     if op == "delete" or pair.emias.presence != Presence.HERE:
         return False
+    # The name of an order can reveal an HIV test (rule: hiv-by-name).
+    if lacks_order_names(claim.work.context, pair):
+        return True
     # The record was read while the clinic's restriction labels were unreadable (rule: unreadable-labels).
     has_waited = op == "create" and claim.delivery.reason == WaitReason.HELD_FIELD
     may_have_label = has_waited and bool(missing_labels(claim.work.context, pair))

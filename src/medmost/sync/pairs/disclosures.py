@@ -1,12 +1,12 @@
-"""Find the stored results that a release up to 0.10.0 would disclose (rules: hiv-by-name, own-notes-only)."""
+"""Find the stored results that an earlier release would disclose (rules: hiv-by-name, own-notes-only)."""
 
 from __future__ import annotations
 
+from medmost.domain.hiv_names import names_hiv
 from medmost.domain.marks import RESULT, specimen_notes_in
 from medmost.domain.record import Doc, Fields, Pair, Side
 from medmost.mapping.clinical_parts import ADDED
-from medmost.mapping.hiv_names import names_hiv
-from medmost.mapping.restrictions import covers_hiv, names_of_tests
+from medmost.mapping.restrictions import names_of_tests, texts_of
 from medmost.store.channels import documents
 from medmost.store.records.pairs import PairRow
 from medmost.sync.pairs.context import Context
@@ -19,13 +19,20 @@ def restrict_by_name(context: Context, pair: Pair) -> bool:
     if pair.kind != RESULT or source.restricted or not source.has_doc:
         return False
     mapping = context.mappings[RESULT]
-    if not covers_hiv(mapping.rule):
-        return False
     doc = source.doc or {}
-    if source.current and not names_hiv(names_of_tests(source.current, doc)):
+    if source.current and not names_hiv([*names_of_tests(source.current, doc), *texts_of(source.current)]):
         return False  # most results, which need not be mapped again
     source.restricted = mapping.read(Side.EMIAS, doc).is_restricted_by_name
     return source.restricted
+
+
+def lacks_order_names(context: Context, pair: Pair) -> bool:
+    """Return whether a release up to 0.11.0 has stored a result without the names of its orders."""
+    if pair.kind != RESULT or pair.kind not in context.normalized_kinds or pair.emias.restricted:
+        return False
+    doc = pair.emias.doc or {}
+    has_orders = any("basedOn" in part for part in (doc, *doc.get("contained", ())))
+    return has_orders and "order_titles" not in doc.get(ADDED, {})
 
 
 def has_unreviewed_note(context: Context, pair: Pair) -> bool:

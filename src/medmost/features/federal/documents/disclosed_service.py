@@ -20,7 +20,7 @@ from medmost.features.federal.documents.schemas import (
     ListDisclosed,
 )
 from medmost.features.federal.documents.signing_queue import fields_to_send
-from medmost.mapping.restrictions import withholds_copy
+from medmost.mapping.restrictions import read_copy
 from medmost.store.channels import documents
 from medmost.store.channels.documents import StoredDocument
 from medmost.store.transaction import Transaction
@@ -58,7 +58,7 @@ async def list_disclosed(app: App, _request: ListDisclosed) -> DisclosedDocument
         noted = []
         for document in filter(_is_sent_result, page):
             fields = fields_to_send(app.context, RESULT, document.contents.record or {})
-            if withholds_copy(app.context.mappings[RESULT].rule, fields):
+            if read_copy(app.context.mappings[RESULT].rule, fields).restricted:
                 rows.append(_line(document, "test"))
             elif RESULT in app.context.normalized_kinds:
                 others.append(document)
@@ -82,7 +82,7 @@ async def _named_only_at_clinic(app: App, sent: list[StoredDocument]) -> list[St
     named = {
         ref
         for ref, reading in readings.items()
-        if reading.is_restricted_by_name and not withholds_copy(mapping.rule, reading.fields)
+        if reading.is_restricted_by_name and not read_copy(mapping.rule, reading.fields).restricted
     }
     return [document for document in sent if refs.get(document.pair) in named]
 

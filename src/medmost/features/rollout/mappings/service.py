@@ -65,7 +65,9 @@ async def diff_mappings(app: App, request: DiffMappings, progress: Progress) -> 
             change.proposed = True
         return waiting + changes
     other = load_mappings(_kinds_of(Path(request.other)))
-    other = with_in_person_services(other, app.amended_mappings.in_person_codes)
+    other = with_in_person_services(
+        other, app.amended_mappings.in_person_codes, app.config.legal.standard_sentences
+    )
     return await _compare_with_active(app, other, progress)
 
 

@@ -21,7 +21,7 @@ from medmost.features.rollout.stages.schemas import (
     ShowGates,
     ShowStages,
 )
-from medmost.features.rollout.stages.warnings import KINDS_WITH_WARNINGS, stage_warnings
+from medmost.features.rollout.stages.warnings import stage_warnings
 from medmost.terminal.config import load, warn
 from medmost.terminal.execute import finish, perform, run_and_print
 from medmost.terminal.formatting import at, display_name, stage, table, translate
@@ -93,15 +93,9 @@ def _change_stage(folder: Path | None, request: SetStage | ApproveStage | Cancel
     """Run a stage change. Its warnings go to stderr, so that the JSON result has no new keys."""
     code, result = perform(folder, request)
     proposed = result["proposed"].split(",") if "proposed" in result else []
-    kinds = [kind for kind in KINDS_WITH_WARNINGS if kind in result]
-    if "warning_en" in result:  # from the service, whose settings may be older than the files
-        warn(Message(result.pop("warning_ru"), result.pop("warning_en")))
-        kinds.remove("result")
-    if kinds:
-        config = load(folder)
-        for kind in kinds:
-            for warning in stage_warnings(config, kind, result[kind], proposed):
-                warn(warning)
+    if "visit" in result:
+        for warning in stage_warnings(load(folder), "visit", result["visit"], proposed):
+            warn(warning)
     finish((code, result), json, at_terminal=print_stage_change)
 
 

@@ -44,8 +44,7 @@ class SetStage(WriteOperation[dict[str, str]]):
 
     `kind` is a data type, a comma-separated list or `all`. If one data type is rejected, none is changed.
     Deletions held by a safety stop still need a second user's approval, unless the request comes from the
-    command line. While `legal.in_person_services` is unset, a proposal to write results also returns
-    `warning_ru` and `warning_en`.
+    command line.
     """
 
     kind: str

@@ -142,11 +142,6 @@ async def _apply_changes(
             combined[key] = ",".join(values)
     if proposed := [kind for kind, result in results.items() if "proposed" in result]:
         combined["next"] = f"medmost stage approve {','.join(proposed)}"
-    if "result" in proposed:
-        for warning in stage_warnings(
-            app.config, "result", combined["result"], [results["result"]["proposed"]]
-        ):
-            combined |= {"warning_ru": warning.ru, "warning_en": warning.en}
     return combined
 
 

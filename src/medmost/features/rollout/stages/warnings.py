@@ -13,11 +13,6 @@ from medmost.translation import gettext as _
 if TYPE_CHECKING:
     from medmost.config import Config
 
-KINDS_WITH_WARNINGS: Final = ("result", "visit")
-_NOTHING_WITHHELD: Final = _(
-    "Results such as HIV tests are published unless the clinic has labeled them. List the tests that a "
-    "doctor must communicate in person in legal.in_person_services, or set it to []."
-)
 _BOOKINGS_NOT_SENT: Final = _(
     "Citizens' bookings no longer reach EMIAS. Staff must enter them from the Double entry page."
 )
@@ -50,8 +45,6 @@ def stage_warnings(
     """
     stage = Stage(current)
     will_write = any(Stage(name).share for name in (current, *proposed))
-    if kind == "result" and will_write and not config.legal.has_in_person_decision:
-        return [_NOTHING_WITHHELD]
     channel = config.systems.gosuslugi.channels.get(kind)
     has_booking_service = channel == "fer"
     if kind == "visit" and stage.compares and not has_booking_service:

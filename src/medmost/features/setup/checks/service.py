@@ -147,19 +147,12 @@ def unsupported_guarantees(config: Config) -> list[CheckFinding]:
 
 
 def _in_person_findings(tx: Transaction, app: App) -> list[CheckFinding]:
-    """Return a warning if `legal.in_person_services` is unset, or if its tests cannot be identified."""
-    if "result" in app.context.mappings and not app.config.legal.has_in_person_decision:
-        unset = _(
-            "legal.in_person_services is not set, so results such as HIV tests are published unless the "
-            "clinic has labeled them"
-        )
-        todo = _("list the tests that a doctor must communicate in person (see Going live), or set it to []")
-        return [general_finding("MM-CHECK-WITHHOLD", unset, "warning", todo)]
+    """Return a warning if the tests of the withheld services cannot be identified."""
     missing = [oid for oid in ASSIGNING_DICTIONARIES if oid not in dictionaries.loaded(tx)]
-    if not (app.config.legal.in_person_services and missing):
+    if "result" not in app.context.mappings or not missing:
         return []
     message = _(
-        "legal.in_person_services cannot withhold a result that has only the code of a test or a study, "
+        "medmost cannot withhold a result that has only the code of a test or a study, "
         "because these dictionaries are not loaded: {oids}"
     )
     return [

@@ -122,12 +122,10 @@ async def test_files_that_were_ignored_load_but_never_prevent_a_start(tmp_path) 
 
 async def load(env, folder, name, table=TABLE):
     (dictionary,) = read_dictionaries(write(folder, {name: download("csv", table)}))
-    legal = SimpleNamespace(in_person_services=())
     app = SimpleNamespace(
         context=env.context,
         database=env.database,
         drafts=DRAFTS[env.engine],
-        config=SimpleNamespace(legal=legal),
     )
     request = LoadDictionaries(dictionaries=[DictionaryRows(**asdict(dictionary))])
     (result,) = await load_dictionaries(app, request, lambda *_: None)

@@ -1,48 +1,27 @@
-"""Users are asked what to withhold, and are told what a trial needs from them."""
+"""Users are told what a trial needs from them."""
 
 from __future__ import annotations
 
 import json
 import re
-import tomllib
 from pathlib import Path
 
 import pytest
 import typer
 from msgspec.structs import replace
 
-from medmost.config import describe, load_config
+from medmost.config import load_config
 from medmost.config.defaults import write_defaults
 from medmost.features.rollout.stages import cli
 from support import config_files
 from support.config_files import ENVIRON, write_config
 from support.console.server import console_env
 from support.memory.double_entry import DEMO, clerks
-from support.paths import ROOT
-
-
-@pytest.mark.parametrize(("value", "warns"), [(None, True), ("[]", False), ("A26.06.049", False)])
-async def test_only_an_unset_list_warns(tmp_path: Path, value: str | None, warns: bool) -> None:
-    write_config(tmp_path)
-    config = load_config(tmp_path, ENVIRON | ({"MEDMOST_LEGAL__IN_PERSON_SERVICES": value} if value else {}))
-    assert isinstance(describe(config)["legal"]["in_person_services"], list)
-    async with console_env(tmp_path, legal=config.legal) as env, env.browser("senior") as client:
-        _, report = await env.operate("check")
-        found = [row["severity"] for row in report["findings"] if row["code"] == "MM-CHECK-WITHHOLD"]
-        assert found == ["warning"] * warns
-        await env.operate("stage.set", kind="result", stage="observe")
-        assert b"in_person_services" not in (await client.request("GET", "/stages"))[1]
-        _, proposal = await env.operate("stage.set", kind="result", stage="full")
-        assert "proposed" in proposal
-        assert ("in_person_services" in proposal.get("warning_en", "")) is warns
-        assert (b"in_person_services" in (await client.request("GET", "/stages"))[1]) is warns
 
 
 @pytest.mark.parametrize(
     ("result", "warning"),
     [
-        ({"result": "observe", "proposed": "full"}, "in_person_services"),
-        ({"result": "roll-out:1"}, "in_person_services"),
         ({"visit": "double-entry"}, "больше не передаются"),
         ({"visit": "roll-out:5"}, "только часть"),
         ({"visit": "observe"}, "не попадут в ЕМИАС"),
@@ -74,30 +53,6 @@ async def test_waiting_bookings_are_reported_while_slots_are_published(tmp_path:
             await env.operate("stage.set", kind=kind, stage="observe")
             _, states = await env.operate("stage.show")
             assert ("can still book" in str(states["visit"])) is warns
-
-
-def test_warning_of_the_service_is_printed_on_stderr(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
-) -> None:
-    result = {"result": "observe", "proposed": "full"}
-    monkeypatch.setattr(cli, "perform", lambda *_: (0, result | {"warning_ru": "ВИЧ", "warning_en": "HIV"}))
-    with pytest.raises(typer.Exit):
-        cli.stage_set("result", "full", tmp_path, json=True)
-    printed = capsys.readouterr()
-    assert (json.loads(printed.out), printed.err.strip()) == (result, "ВИЧ")
-
-
-def test_init_and_the_manual_have_the_same_example(tmp_path: Path) -> None:
-    write_defaults(tmp_path)
-    settings = (tmp_path / "medmost.toml").read_text()
-    assert "in_person_services" not in tomllib.loads(settings)["legal"]
-    manuals = [(ROOT / "docs" / lang / "going-live.md").read_text() for lang in ("en", "ru")]
-    init, english, russian = (
-        tomllib.loads(re.findall(r"in_person_services = \[\n[^]]+]", text)[0])["in_person_services"]
-        for text in (settings.replace("\n# ", "\n"), *manuals)
-    )
-    assert init == english == russian
-    assert {"A26.06.048", "A26.06.049"} <= set(init)
 
 
 async def test_gate_starts_with_the_remaining_work(

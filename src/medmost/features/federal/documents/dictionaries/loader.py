@@ -79,7 +79,7 @@ class DictionaryCache:
 
 
 class InPersonCodes:
-    """The codes in `legal.in_person_services`, and those that dictionaries or clinics assign to them."""
+    """The withheld services, and the codes that dictionaries or clinics assign to them."""
 
     def __init__(self, services: Sequence[str], cache: DictionaryCache, own_codes: OwnCodes) -> None:
         self._services = tuple(services)
@@ -89,8 +89,6 @@ class InPersonCodes:
         self._codes: tuple[str, ...] = ()
 
     def __call__(self, tx: Transaction) -> tuple[str, ...]:
-        if not self._services:
-            return ()
         stored = dictionaries.loaded(tx)
         versions = [stored[oid] for oid in ASSIGNING_DICTIONARIES if oid in stored]
         if versions != self._versions:

@@ -20,6 +20,7 @@ from medmost.features.federal.documents.dictionaries.schemas import (
 from medmost.features.federal.documents.edition_choice import KINDS_OF_DOCUMENTS
 from medmost.features.federal.documents.signing_queue import retry_missing_data
 from medmost.features.federal.documents.visibility import document_kinds
+from medmost.mapping.restrictions import ASSIGNING_DICTIONARIES
 from medmost.operations.progress import Progress
 from medmost.store.transaction import Transaction
 from medmost.sync.remapping.mapping_versions import check_mapping_versions
@@ -52,7 +53,7 @@ async def load_dictionaries(app: App, request: LoadDictionaries, progress: Progr
         progress(request.operation, len(loaded), len(request.dictionaries))
     if any(result.outcome == "loaded" for result in loaded):
         await app.database.write(lambda tx: retry_missing_data(tx, app.context))
-        if app.config.legal.in_person_services:  # the dictionaries decide which tests they include
+        if any(result.oid in ASSIGNING_DICTIONARIES for result in loaded):  # they decide what is withheld
             await app.amended_mappings.check()
             await check_mapping_versions(app.context, app.database)
         await reread_invalid(app.context, app.database)

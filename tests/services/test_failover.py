@@ -106,6 +106,18 @@ async def test_a_switchover_keeps_the_cursors_and_continues_sending(servers: Clu
         assert (await stops(here), results(here, Side.GOSUSLUGI)) == ([], [("after", BORIS)])
 
 
+async def test_process_rejects_a_promoted_standby_that_was_upgraded(servers: Cluster) -> None:
+    """Advisory locks are not replicated, so the process could not prevent that upgrade."""
+    database = await PostgresqlDatabase(servers.url).open()
+    try:
+        servers.switch_over()
+        servers.sql(STANDBY, "UPDATE alembic_version SET version_num = '9001' RETURNING 1")
+        with pytest.raises(Unusable, match="MM-STATE-NEWER"):
+            await database.write(pairs.next_id)
+    finally:
+        await database.close()
+
+
 @pytest.mark.parametrize("verdict", ["complete", "unproven"])
 async def test_every_host_must_confirm_a_promotion(servers: Cluster, tmp_path: Path, verdict: str) -> None:
     for host in ("first", "second"):

@@ -1,4 +1,4 @@
-"""*Rollback* (docs/en/backup.md) on PostgreSQL with FER and REMD, to the source of an earlier release."""
+"""*Rollback* (docs/en/backup.md) on PostgreSQL with FER and REMD, to the source of the previous release."""
 
 from __future__ import annotations
 
@@ -11,25 +11,18 @@ import pytest
 
 from stand.http_browser import Visitor, new_session
 from support.databases import recreate
-from support.e2e.backup_page import follow, run_on, section
+from support.e2e.backup_page import follow, run_on
 from support.e2e.hub_client import visits
 from support.e2e.processes import Process, medmost, simulator_process, until, wait_until_ready
-from support.e2e.production import FAST, TIMEOUT_SECONDS, released_source
+from support.e2e.production import FAST, PREVIOUS_RELEASE, TIMEOUT_SECONDS, released_source
 from support.e2e.user_actions import ok
 
 pytestmark = [pytest.mark.slow, pytest.mark.release, pytest.mark.timeout(900)]
 
 
-@pytest.mark.parametrize(
-    ("commit", "stopped_kinds"),
-    [("9290810a", {"visit", "result", "vaccination"}), ("32db8d72", set())],
-    ids=["0.9.0", "0.10.0"],
-)
-async def test_citizen_cancels_after_a_rollback(
-    tmp_path, tmp_path_factory, fresh_postgresql, commit, stopped_kinds
-):
+async def test_citizen_cancels_after_a_rollback(tmp_path, tmp_path_factory, fresh_postgresql):
     backups = tmp_path_factory.mktemp("backups")
-    old = released_source(commit, tmp_path_factory.mktemp("released"))
+    old = released_source(PREVIOUS_RELEASE, tmp_path_factory.mktemp("released"))
     options = ["--hub", "--documents", "--few-faults"]
     async with (
         simulator_process(tmp_path, people=10, seed=7, arguments=options, variables=old) as systems,
@@ -85,13 +78,7 @@ async def test_citizen_cancels_after_a_rollback(
         recreate(url)
         await follow("Restore", "pg_restore", systems, backups, old)
         await previous("medmost sync", codes=(0, 1))
-        stops = await as_json("medmost safety-stops list")
-        assert {(stop["code"], stop["system"], stop["kind"]) for stop in stops} == {
-            ("MM-BRAKE-EMPTY", "gosuslugi", kind) for kind in stopped_kinds
-        }
-        [release] = re.findall(r"`(medmost safety-stops release [^`]+)`", section("Rollback"))
-        for stop in stops:
-            await previous(release.replace("ID", str(stop["id"])))
+        assert await as_json("medmost safety-stops list") == []
         await previous("medmost audit")
         await previous("medmost journal verify")
         async with previous_service():

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shutil
 import subprocess
 from collections.abc import Iterator
 from pathlib import Path
@@ -10,9 +11,10 @@ from typing import Any
 import psycopg
 import pytest
 
-from medmost.domain.errors import Unusable
+from medmost.domain.errors import Fatal, Unusable
 from medmost.store.backends.postgresql import PostgresqlDatabase
 from medmost.store.database import Reader, reading_on
+from medmost.store.schema import upgrade
 from medmost.store.transaction import Transaction
 from support.e2e.processes import command, simulator_process
 from support.e2e.production import (
@@ -70,6 +72,25 @@ async def test_process_needs_only_two_connections_of_the_pool(
         assert (await database.read_long(session) != session_of_polling) == has_long_reader
     finally:
         await database.close()
+
+
+async def test_process_behind_the_pooler_prevents_an_upgrade(
+    tmp_path: Path, pgbouncer: dict[str, Any], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    url = pool(pgbouncer, "session")
+    old = await PostgresqlDatabase(url).open()
+    migrations = shutil.copytree(upgrade.MIGRATIONS, tmp_path / "migrations")
+    (migrations / "versions/9001_next.py").write_text(
+        f"revision, down_revision = '9001', '{upgrade.newest()}'\ndef upgrade(): raise InterruptedError\n"
+    )
+    monkeypatch.setattr(upgrade, "MIGRATIONS", migrations)
+    try:
+        with pytest.raises(Fatal, match="MM-STATE-OLDER"):
+            await PostgresqlDatabase(url).open()
+    finally:
+        await old.close()
+    with pytest.raises(InterruptedError):  # the pool's idle sessions do not prevent the migration
+        await PostgresqlDatabase(url).open()
 
 
 async def test_two_workers_synchronize_in_session_mode(tmp_path: Path, pgbouncer: dict[str, Any]) -> None:

@@ -28,6 +28,7 @@ FAST = {"MEDMOST_POLL__MIN": "2", "MEDMOST_POLL__MAX": "2", "MEDMOST_DELIVER__DE
 CONSOLE_ROLES = "poll,receive,relay,deliver,schedule,audit,notify,console"
 DELIVERY_ROLES = "poll,relay,deliver,schedule"
 TIMEOUT_SECONDS = 120.0
+PREVIOUS_RELEASE = (ROOT / "Makefile").read_text().partition("\nRELEASED := ")[2].split()[0]
 
 
 def missing(reason: str) -> None:

@@ -39,7 +39,7 @@ async def test_upgrade_requires_that_the_previous_release_has_stopped(
 ) -> None:
     old = released_source(PREVIOUS_RELEASE, tmp_path_factory.mktemp("released"))
     url = recreate(request.getfixturevalue("fresh_postgresql")()) if on_server else ""
-    async with simulator_process(tmp_path, people=3, variables=old) as systems:
+    async with simulator_process(tmp_path, people=10, variables=old) as systems:
 
         def revision() -> str:
             file = systems.folder / "state.db"
@@ -75,7 +75,7 @@ async def test_upgrade_requires_that_the_previous_release_has_stopped(
 async def test_worker_exits_if_it_reconnects_to_a_newer_database(
     tmp_path: Path, fresh_postgresql: FreshDatabase
 ) -> None:
-    async with simulator_process(tmp_path, people=3) as systems:
+    async with simulator_process(tmp_path, people=10) as systems:
         url = systems.environ["MEDMOST_STATE__URL"] = recreate(fresh_postgresql())
         process = worker(systems, "late", CONSOLE_ROLES)
         async with running(process):

@@ -356,11 +356,8 @@ def test_invalid_webhook_secret_is_rejected(directory: Path, secret: str) -> Non
         Webhook(secret)
 
 
-@pytest.mark.parametrize(
-    "secret", ["mysecret", "bXlzZWNyZXQ=", "whsec_abc", "whsec_bXlz ZWNyZXQ=", "a pass phrase"]
-)
-def test_existing_installation_accepts_a_nonstandard_webhook_secret(directory: Path, secret: str) -> None:
-    (directory / "state.db").touch()
+@pytest.mark.parametrize("secret", ["whsec_abc", "whsec_bXlz ZWNyZXQ=", "whsec_a pass phrase"])
+def test_nonstandard_webhook_secret_is_accepted_with_a_warning(directory: Path, secret: str) -> None:
     assert unusual_webhook_secrets(load_config(directory, ENVIRON)) == []
     (directory / "secrets/emias.webhook").write_text(secret)
     config = load_config(directory, ENVIRON)
@@ -369,7 +366,8 @@ def test_existing_installation_accepts_a_nonstandard_webhook_secret(directory: P
 
 
 @pytest.mark.parametrize("secret", ["mysecret", "bXlzZWNyZXQ=", "a pass phrase"])
-def test_new_installation_requires_a_standard_webhook_secret(directory: Path, secret: str) -> None:
+def test_webhook_secret_requires_its_prefix(directory: Path, secret: str) -> None:
+    (directory / "state.db").touch()
     (directory / "secrets/emias.webhook").write_text(secret)
     assert load_error(directory).code == "MM-CFG-SECRET"
 

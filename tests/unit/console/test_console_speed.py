@@ -25,16 +25,21 @@ CONFLICTS = 500
 MAX_INSTRUCTIONS = 2 * PAIRS
 """The limit for one page. A scan executes at least three SQLite instructions for each row."""
 INSTRUCTIONS_PER_CALL = 10
-TASK_LISTS = ("/conflicts", "/conflicts?kind=policy", "/waiting", "/dead")
+TASK_LISTS = (
+    "/tasks?cause=conflict",
+    "/tasks?cause=conflict&kind=policy",
+    "/tasks?cause=held",
+    "/tasks?cause=dead",
+)
 MAX_INSTRUCTIONS_PER_ITEM = 200
 """The additional limit for a list of tasks, which groups the current items."""
 PAGES = (
     "/",
-    "/conflicts",
-    "/conflicts?kind=policy",
+    "/tasks?cause=conflict",
+    "/tasks?cause=conflict&kind=policy",
     "/conflicts/1",
-    "/waiting",
-    "/dead",
+    "/tasks?cause=held",
+    "/tasks?cause=dead",
     "/pairs/19000",
     "/search",
     "/stages",
@@ -204,7 +209,7 @@ async def test_no_page_does_work_for_every_pair(env: ConsoleEnv, monkeypatch) ->
             before = next(counter)
             assert (await client.request("GET", path))[0] == 200, path
             instructions[path] = (next(counter) - before - 1) * INSTRUCTIONS_PER_CALL
-    assert instructions["/conflicts"] > 0
+    assert instructions["/tasks?cause=conflict"] > 0
     for path in TASK_LISTS:
         instructions[path] -= MAX_INSTRUCTIONS_PER_ITEM * CONFLICTS
     assert {path: count for path, count in instructions.items() if count > MAX_INSTRUCTIONS} == {}

@@ -91,7 +91,10 @@ async def test_only_allowed_stages_are_offered(env: ConsoleEnv) -> None:
 
 
 async def test_failed_recheck_is_displayed_as_warning(env: ConsoleEnv) -> None:
-    async with env.browser("senior") as client, client.session.get("/waiting?said=held_again") as response:
+    async with (
+        env.browser("senior") as client,
+        client.session.get("/tasks?cause=held&said=held_again") as response,
+    ):
         text = await response.text()
     assert '<p class="warning" role="alert">Причина не устранена' in text
     assert "Причина устранена" not in text

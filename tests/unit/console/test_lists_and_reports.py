@@ -97,23 +97,6 @@ async def test_empty_lists_name_the_next_step(env: ConsoleEnv) -> None:
     assert steps[-1][0][1] == "Сбросить фильтры"
 
 
-async def test_urls_of_the_removed_lists_redirect_to_filters(env: ConsoleEnv) -> None:
-    expected = {
-        "/conflicts?kind=policy&field=last_name": "/tasks?kind=policy&field=last_name&cause=conflict",
-        "/conflicts?state=decided": "/tasks?cause=decided",
-        "/waiting": "/tasks?cause=held",
-        "/waiting?state=gap&lang=en": "/tasks?lang=en&cause=gap",
-        "/waiting?state=unknown": "/tasks?cause=held",
-        "/dead?older=24": "/tasks?older=24&cause=dead",
-        "/reports?state=confirmed": "/tasks?cause=confirmed",
-        "/reports": "/tasks?cause=report",
-    }
-    async with env.browser("operator") as client:
-        for old, new in expected.items():
-            async with client.session.get(old) as response:
-                assert (response.status, response.url.path_qs) == (200, new)
-
-
 async def test_conflict_task_has_its_values_and_actions_return_to_it(env: ConsoleEnv) -> None:
     await env.create_conflicts(2)
     oid = "1.2.643.5.1.13.13.12.2.77.1"

@@ -102,7 +102,7 @@ async def test_page_costs_do_not_grow_with_the_held_records(
         await receive(env, "policy", [policy_of(100_000_001, policy_number="300000000")], ["p100000001"])
         (patient,) = (await env.operate("patients.find", text="100000000"))[1]
         (task,) = (await env.operate("tasks.list", cause="invalid"))[1]
-        paths = (f"/patients/{patient}", "/tasks", f"/tasks/{task['id']}", "/waiting")
+        paths = (f"/patients/{patient}", "/tasks", f"/tasks/{task['id']}", "/tasks?cause=held")
         small = {path: await cost(client, path) for path in paths}
         await add_patients(env, range(2, PATIENTS))
         large = {path: await cost(client, path) for path in paths}
@@ -113,4 +113,4 @@ async def test_page_costs_do_not_grow_with_the_held_records(
     for statements, decryptions in large.values():
         assert 0 < statements <= MAX_STATEMENTS
         assert decryptions <= MAX_DECRYPTIONS
-    assert large["/tasks"][1] == 0 < large["/waiting"][1]
+    assert large["/tasks"][1] == 0 < large["/tasks?cause=held"][1]

@@ -40,10 +40,10 @@ UNIQUE_COLUMNS = {
 }
 """Tables that can grow large, with an SQL expression for each unique column other than the IDs."""
 VIEWS = (
-    "/waiting?state=invalid",
-    "/waiting?state=refused",
-    "/conflicts?state=resolved",
-    "/conflicts?kind=policy",
+    "/tasks?cause=invalid",
+    "/tasks?cause=refused",
+    "/tasks?cause=resolved",
+    "/tasks?cause=conflict&kind=policy",
 )
 
 

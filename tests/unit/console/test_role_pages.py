@@ -68,7 +68,7 @@ async def test_review_export_names_the_record_field_reason_and_clinic(tmp_path: 
             form = {"_csrf": client.csrf_token, "format": "xlsx"}
             async with client.session.post("/exports/waiting", data=form) as response:
                 book = zipfile.ZipFile(io.BytesIO(await response.read()))
-            assert b'value="insurance"' not in (await client.request("GET", "/waiting"))[1]
+            assert b'value="insurance"' not in (await client.request("GET", "/tasks?cause=held"))[1]
         (row,) = csv.DictReader(io.StringIO(text))
         assert list(row)[:6] == ["pair", "kind", "key", "state", "hold", "refused"]
         assert (row["emias_id"], row["field"]) == (ref, "Дата рождения")

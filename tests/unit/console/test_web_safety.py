@@ -228,7 +228,7 @@ async def test_ended_session_is_rejected(env: ConsoleEnv) -> None:
 
 async def test_every_page_has_sign_out_form(env: ConsoleEnv) -> None:
     async with env.browser("senior") as client:
-        for path in ("/", "/conflicts", "/stages", "/notices", "/help", "/sign-in/again"):
+        for path in ("/", "/tasks?cause=conflict", "/stages", "/notices", "/help", "/sign-in/again"):
             async with client.session.get(path) as response:
                 assert 'action="/sign-out"' in await response.text(), path
 

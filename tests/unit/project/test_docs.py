@@ -33,8 +33,6 @@ LANGUAGES = ("ru", "en")
 PAGES = sorted(DOCS.rglob("*.md"))
 ALL_DOCUMENTS = [*PAGES, *ROOT.glob("README*.md"), ROOT / "CONTRIBUTING.md", ROOT / "CHANGELOG.md"]
 CODE = re.compile(r"(?<![A-Z-])MM-[A-Z]+(?:-[A-Z]+)*(?![A-Z-])")
-RETIRED_CODES = {"MM-KEY-FORMAT"}
-"""Codes that nothing raises. They stay in the catalog, because a release has documented them."""
 CODE_PREFIXES = {
     "MM-BULK",
     "MM-CFG",
@@ -133,7 +131,7 @@ def error_codes() -> set[str]:
     codes |= {f"MM-CHECK-{name}" for name in re.findall(r'findings\.(?:add|add_error)\(\s*"([A-Z]+)"', check)}
     codes |= {f"MM-CHECK-{name}" for name in re.findall(r'"MM-SYS-[A-Z]+": \(\s*"([A-Z]+)"', check)}
     codes |= {f"MM-CHECK-{name}" for name in re.findall(r'code = "([A-Z]+)" if .* else "[A-Z]+"', check)}
-    return codes - CODE_PREFIXES | RETIRED_CODES
+    return codes - CODE_PREFIXES
 
 
 def test_every_error_code_is_in_the_catalog() -> None:

@@ -5,8 +5,8 @@ note after its comment. The note exists only in the portal's document: it is nev
 comment, so it does not reach the clinic.
 
 After a restore, a sentence is the only evidence that medmost ended a booking, and not the citizen. The
-sentences are therefore not in the translation catalog. Never reword or remove one, and end a booking only
-with a sentence that release 0.5.0 also has.
+sentences are therefore not in the translation catalog. Copies on the portal contain them, so never reword or
+remove one. End a booking only with a sentence that the previous release also has, because of a rollback.
 """
 
 from __future__ import annotations

@@ -31,7 +31,7 @@ async def fetch_text(harness: ConsoleEnv, role: str, path: str, lang: str) -> st
 
 async def paths(harness: ConsoleEnv) -> list[str]:
     _, (row,) = await harness.operate("pairs.list", state="invalid")
-    return ["/waiting", "/waiting?state=invalid", f"/pairs/{row['pair']}"]
+    return ["/tasks?cause=held", "/tasks?cause=invalid", f"/pairs/{row['pair']}"]
 
 
 @pytest.mark.parametrize(

@@ -127,19 +127,10 @@ class TaskGroups(NamedTuple):
 
 
 def find(tasks: Collection[TaskGroups], id_: str) -> TaskGroups | None:
-    """Return the groups that an ID selects: a task, a filtered part of one, or a problem at all clinics.
-
-    Release 0.4.0 had one task for each problem, and programs may have stored those IDs.
-    """
+    """Return the groups that an ID selects: a task or a filtered part of one."""
     for task in tasks:
         if task.id == id_:
             return task
-    for task in tasks:
-        for problem in task.problems:
-            if task_id(problem) == id_:
-                members = (member for other in tasks for member in other.groups.items())
-                groups = {group: party for group, party in members if group.problem == problem}
-                return TaskGroups(problem, groups, None, task.now)
     for task in tasks:
         filters = {
             TaskFilter(*values)

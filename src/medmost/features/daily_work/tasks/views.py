@@ -8,13 +8,12 @@ from collections.abc import Mapping
 from contextlib import suppress
 from datetime import datetime
 from typing import Any, Final
-from urllib.parse import urlencode
 
 from litestar import Response, get, post
 from litestar.params import FromPath
 from litestar.response import Redirect
 
-from medmost.auth.roles import RECORDS, VALUES, WORK, Right, SignedInUser
+from medmost.auth.roles import RECORDS, WORK, Right, SignedInUser
 from medmost.domain.errors import Fatal, MedmostError, Refused
 from medmost.domain.reasons import RULES
 from medmost.domain.values.moscow_time import MOSCOW
@@ -333,22 +332,3 @@ async def decide_report(request: WebRequest, ports: Ports, id_: Id) -> Response[
         return await _page_with_error(request, ports, error, **{f"reply-{id_}": reply})
     address = task_address({"cause": "report"} | _filters(request), said="report_decided")
     return Redirect(address, status_code=303)
-
-
-@get(["/conflicts", "/waiting", "/dead"], include_in_schema=False, opt=RECORDS)
-async def record_list(request: WebRequest) -> Redirect:
-    return _redirect_to_filter(request)
-
-
-@get("/reports", include_in_schema=False, opt=VALUES)
-async def report_list(request: WebRequest) -> Redirect:
-    return _redirect_to_filter(request)
-
-
-def _redirect_to_filter(request: WebRequest) -> Redirect:
-    """Redirect the URL of a list, such as `/waiting?state=gap`, to the filter with the same records."""
-    name = request.url.path.strip("/")
-    query = dict(request.query_params)
-    causes = {listed.state: cause for cause, listed in RECORD_LISTS.items() if listed.name == name}
-    cause = causes.get(query.pop("state", None)) or causes.get(None) or causes["open"]
-    return Redirect("/tasks?" + urlencode(query | {"cause": cause}), status_code=302)

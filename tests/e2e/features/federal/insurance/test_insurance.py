@@ -149,11 +149,11 @@ async def test_pages_show_register_result(tmp_path: Path) -> None:
             for path in (f"/pairs/{pair}", f"/conflicts/{conflict}"):
                 status, page = await client.request("GET", path)
                 assert (status, message in page.decode()) == (200, True), path
-            _, listed = await client.request("GET", "/waiting?state=insurance")
+            _, listed = await client.request("GET", "/tasks?cause=insurance")
             assert listed.decode().count(f'href="/pairs/{pair}"') == 1
             assert (
                 "/pairs/"
-                not in (await client.request("GET", "/waiting?state=insurance&kind=visit"))[1].decode()
+                not in (await client.request("GET", "/tasks?cause=insurance&kind=visit"))[1].decode()
             )
             _, tasks = await client.request("GET", "/tasks?cause=insurance")
             assert "полис расходится с ФЕРЗЛ" in tasks.decode()

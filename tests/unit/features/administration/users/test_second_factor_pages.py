@@ -140,7 +140,7 @@ async def test_user_can_end_other_sessions(env: ConsoleEnv) -> None:
 async def test_role_requiring_second_factor_is_blocked_until_enrollment(tmp_path: Path) -> None:
     """A user who has no second factor can still sign in, and is redirected to enrollment."""
     async with console_env(tmp_path, second_factor=("senior",)) as env, env.browser("senior") as client:
-        async with client.session.get("/conflicts", headers={"Accept": "text/html"}) as response:
+        async with client.session.get("/tasks?cause=conflict", headers={"Accept": "text/html"}) as response:
             assert response.url.path == "/own"
         status, problem = await client.request("GET", "/api/v1/conflicts")
         assert (status, problem["code"]) == (403, "MM-WEB-FACTOR")

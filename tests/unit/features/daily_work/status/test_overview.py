@@ -62,14 +62,14 @@ async def start_outage(env: ConsoleEnv, changes: int) -> None:
 async def test_outage_is_described_on_every_page_until_it_ends(env: ConsoleEnv) -> None:
     await start_outage(env, 3)
     async with env.browser("operator") as client:
-        for path in ("/", "/conflicts", "/help", "/own", "/wall"):
+        for path in ("/", "/tasks?cause=conflict", "/help", "/own", "/wall"):
             (banner,) = banners(await fetch_page(client, path))
             assert re.fullmatch(r"Госуслуги: нет связи с [\d.: ]+ · в очереди: 3", banner), path
         exchange = (await client.request("GET", "/counts"))[1]["exchange"]
         assert (exchange["word"], banners(exchange["banners"])) == ("Госуслуги: нет связи", [banner])
         env.backend.gosuslugi.end_outage()
         await env.backend.engine.poll_once(["policy"])
-        assert banners(await fetch_page(client, "/conflicts")) == []
+        assert banners(await fetch_page(client, "/tasks?cause=conflict")) == []
 
 
 async def test_safety_stop_and_pause_have_different_banners(env: ConsoleEnv) -> None:
@@ -79,7 +79,7 @@ async def test_safety_stop_and_pause_have_different_banners(env: ConsoleEnv) -> 
     await env.backend.database.write(hold)
     await env.operate("pause", paused=True, actor="anna", reason="<b>работы</b>")
     async with env.browser("viewer") as client:
-        assert banners(await fetch_page(client, "/dead?lang=en")) == [
+        assert banners(await fetch_page(client, "/tasks?cause=dead&lang=en")) == [
             "Safety stop since 1970-01-01 03:00 · Visits · too many records deleted",
             "Sending is paused all data types · anna: &lt;b&gt;работы&lt;/b&gt;",
         ]

@@ -1,4 +1,4 @@
-"""The IDs that programs have stored under releases 0.4.0 and 0.5.0 still select the same records."""
+"""A task ID that a program has stored still selects the same records."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ __all__ = ["clinic"]
 
 
 def released_id(*key: str) -> str:
-    """Return an ID as both releases compute it."""
+    """Return an ID as the latest release computes it."""
     return "t" + sha256(" ".join(key).encode()).hexdigest()[:9]
 
 
@@ -62,21 +62,7 @@ async def detail(clinic: Clinic) -> str:
     return (await run(clinic.app, ListTasks(clinic=SOUTH)))[0].detail
 
 
-async def test_id_of_0_4_0_selects_one_error_at_all_clinics(clinic: Clinic, detail: str) -> None:
-    stored = released_id("invalid", "result", detail)
-    assert await refs(clinic, stored) == ["north", "south"]
-    saved = await run(clinic.app, UpdateTask(stored, "operator", NEXT_WEEK, "Позвонили"))
-    assert (saved.id, saved.kind, saved.detail, saved.count) == (stored, "result", detail, 2)
-    assert saved.owner == "operator"
-    assert saved.waiting_until
-    assert await waiting(clinic) == ["north", "south"]
-    details = await run(clinic.app, ShowTask(stored, SOUTH, values=True))
-    assert (details.task.id, details.task.count, details.clinics) == (stored, 1, [NORTH, SOUTH])
-    north = await run(clinic.app, ShowTask(released_id("clinic", "", NORTH), values=True))
-    assert ([note.text for note in north.notes], north.task.unassigned) == (["Позвонили"], 1)
-
-
-async def test_id_of_0_5_0_selects_all_records_of_a_clinic(clinic: Clinic, detail: str) -> None:
+async def test_id_selects_all_records_of_a_clinic(clinic: Clinic, detail: str) -> None:
     stored = released_id("clinic", "", NORTH)
     assert stored in [task.id for task in await run(clinic.app, ListTasks())]
     assert [task.id for task in await run(clinic.app, ListTasks(clinic=NORTH))] == [stored]

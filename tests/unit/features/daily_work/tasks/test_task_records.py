@@ -21,6 +21,7 @@ from medmost.features.daily_work.tasks.schemas import ListTasks, ShowTask, Updat
 from medmost.features.daily_work.tasks.store import Problem
 from medmost.features.records.pairs.schemas import ListPairs, ReleasePair
 from medmost.features.rollout.stages.schemas import SetPause
+from medmost.store.controls import task_notes
 from support.console.users import add_accounts
 from support.memory.clinic import FIRST, SECOND, Clinic
 from support.memory.patients import visit
@@ -131,12 +132,23 @@ async def test_upgrade_retains_owners_notes_and_waits(clinic: Clinic, tmp_path: 
     await hold(clinic, "closed", NORTH, BAD_TIME)
     (task,) = await run(clinic.app, ListTasks())
     stored_id = task.id if release == "0.5.0" else task_id(Problem(task.cause, task.kind, task.detail))
-    await run(clinic.app, UpdateTask(stored_id, note="О закрытой записи"))
+
+    async def store_note(text: str) -> None:
+        context = clinic.app.context
+        fields: dict[str, Any] = {"items": [], "patients": [], "author": "anna", "at": context.clock.now()}
+        await clinic.env.database.write(
+            lambda tx: task_notes.add(tx, context.cipher, stored_id, {"text": text}, **fields)
+        )
+
+    await store_note("О закрытой записи")
     await edit_result(clinic, "closed", **GOOD_TIME)
     await hold(clinic, "a", NORTH, BAD_TIME)
     await hold(clinic, "elsewhere", SOUTH, BAD_TIME)
     await hold(clinic, "code", NORTH, BAD_CODE)
-    await run(clinic.app, UpdateTask(stored_id, note="Звонили", waiting_until=NEXT_WEEK))
+    await store_note("Звонили")
+    await run(clinic.app, UpdateTask(task.id, waiting_until=NEXT_WEEK))
+    if release == "0.4.0":  # its task covered one error at all clinics
+        await run(clinic.app, UpdateTask(task_id(Problem("clinic", "", SOUTH)), waiting_until=NEXT_WEEK))
 
     def store_owner(tx: Any) -> None:
         tx.execute("INSERT INTO task (id, owner) VALUES (?, 'anna')", (stored_id,))

@@ -81,7 +81,7 @@ async def test_next_conflict_respects_filters_and_assignments(env: ConsoleEnv) -
                 assert response.status == 200
                 return response.url.path_qs
 
-        async with anna.session.get("/conflicts?field=last_name") as page:
+        async with anna.session.get("/tasks?cause=conflict&field=last_name") as page:
             assert f'href="/conflicts/{first}?cause=conflict&amp;field=last_name"' in await page.text()
         assert await resolve(first) == f"/conflicts/{third}?field=last_name&said=resolved&undo={first}"
         assert await resolve(last) == f"/tasks?cause=conflict&field=last_name&said=resolved&undo={last}"

@@ -42,7 +42,7 @@ async def test_conflict_includes_change_time_of_both_sides(tmp_path: Path) -> No
         assert row["edits"]["gosuslugi"]["what"] == "field"
 
         async with env.browser("operator") as client:
-            for path in ("/conflicts", f"/conflicts/{row['id']}"):
+            for path in ("/tasks?cause=conflict", f"/conflicts/{row['id']}"):
                 _, body = await client.request("GET", path)
                 assert body.decode().count("изменено <time>") == 2, path
             assert "Автор изменения неизвестен." in body.decode()

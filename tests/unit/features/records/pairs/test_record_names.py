@@ -33,7 +33,7 @@ async def fetch_page(env: ConsoleEnv, role: str, path: str, **form: str) -> str:
 @pytest.mark.asyncio(loop_scope="module")
 async def test_patient_name_is_visible_only_to_authorized_roles(env: ConsoleEnv) -> None:
     _, conflicts = await env.operate("conflicts.page", kind="policy")
-    for path in ("/conflicts?kind=policy", f"/conflicts/{conflicts['rows'][-1]['id']}"):
+    for path in ("/tasks?cause=conflict&kind=policy", f"/conflicts/{conflicts['rows'][-1]['id']}"):
         assert "Чижова А." in await fetch_page(env, "operator", path), path
         assert "Чижова" not in await fetch_page(env, "viewer", path), path
 

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-import json
-import re
 import tomllib
 from pathlib import Path
 from typing import Any, Final
+
+import tomlkit
 
 from medmost.config.custom_system import needs_exchange
 from medmost.domain.errors import Fatal
@@ -22,7 +22,6 @@ from medmost.translation import gettext as _
 
 ACCESS_FILE: Final = "access.toml"
 """The file that stores organization details that are not settings. It contains no secrets."""
-_HEADER = re.compile(r"\s*\[\s*([\w.-]+)\s*\]")
 
 
 class Installation:
@@ -70,7 +69,9 @@ class Installation:
             return
         path = self.folder / file
         text = path.read_text(encoding="utf-8-sig") if path.exists() else ""
-        self._write(path, _with_setting(text, section, key, value), 0o644)
+        document = tomlkit.parse(text)
+        document.setdefault(section, tomlkit.table())[key] = value
+        self._write(path, document.as_string(), 0o644)
 
     def secret(self, name: str) -> str:
         """Return the contents of a secret file, or an empty string if it does not exist."""
@@ -109,25 +110,3 @@ class Installation:
             temp_path.replace(path)
         except OSError as error:
             raise Fatal("MM-CFG-FILE", reason(path, error)) from error
-
-
-def _with_setting(text: str, section: str, key: str, value: str | int) -> str:
-    """Update, uncomment or add one setting in TOML text, preserving trailing comments."""
-    assignment = f"{key} = {json.dumps(value, ensure_ascii=False)}"
-    lines = text.splitlines()
-    pattern = re.compile(rf"\s*#?\s*{re.escape(key)}\s*=\s*(\"(?:[^\"\\]|\\.)*\"|'[^']*'|[^#]*?)(\s*#.*)?$")
-    in_section = section == ""
-    section_end = 0
-    for index, line in enumerate(lines):
-        if header := _HEADER.match(line):
-            in_section = header[1] == section
-        if in_section:
-            section_end = index + 1 if line.strip() else section_end
-            if match := pattern.match(line):
-                lines[index] = assignment + (match[2] or "")
-                return "\n".join(lines) + "\n"
-    if section_end:
-        lines.insert(section_end, assignment)
-    else:
-        lines += ([""] if lines else []) + [f"[{section}]", assignment]
-    return "\n".join(lines) + "\n"

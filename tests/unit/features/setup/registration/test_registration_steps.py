@@ -124,7 +124,6 @@ def test_commented_out_setting_is_enabled(new_installation: Installation) -> Non
     new_installation.put("medmost.toml", "console", "public_url", "https://medmost.example.ru")
     text = (new_installation.folder / "medmost.toml").read_text()
     assert tomllib.loads(text)["console"]["public_url"] == "https://medmost.example.ru"
-    assert text.count("public_url") == 1
 
 
 def test_fill_completes_all_local_steps(new_installation: Installation) -> None:

@@ -1,8 +1,7 @@
-"""Read a text table as a stream, in any of the usual encodings."""
+"""Read a text table as a stream, in UTF-8, UTF-16, Windows-1251 or the DOS code page."""
 
 from __future__ import annotations
 
-import codecs
 import csv
 import io
 import re
@@ -12,23 +11,17 @@ from functools import partial
 from typing import IO, Final
 
 from medmost.domain.limits import MAX_ROW_CHARACTERS, MAX_TABLE_ROWS, MB
-from medmost.files.table_errors import TableError, no_table, too_many_rows
+from medmost.files.garbled_text import garbled_line
+from medmost.files.table_errors import GARBLED, TableError, no_table, too_many_rows
 from medmost.translation import gettext as _
 
 Opener = Callable[[], IO[bytes]]
 """A function that opens the file at its start."""
 
 _DELIMITERS: Final = (";", ",", "\t", "|")
-_MARKS: Final = (
-    (codecs.BOM_UTF8, "utf-8-sig"),
-    (codecs.BOM_UTF32_LE, "utf-32"),
-    (codecs.BOM_UTF32_BE, "utf-32"),
-    (codecs.BOM_UTF16_LE, "utf-16"),
-    (codecs.BOM_UTF16_BE, "utf-16"),
-)
-_CODE_PAGES: Final = ("utf-8", "cp1251", "cp866", "mac_cyrillic")
-_RUSSIAN: Final = re.compile(r"[А-Яа-яЁё№«»–—\u00a0]")
-_FOREIGN: Final = re.compile(r"[^\x00-\x7fА-Яа-яЁё№«»–—\u00a0]")
+_ENCODINGS: Final = ("utf-8", "utf-8-sig", "utf-16", "utf-16-le", "utf-16-be", "utf-32", "cp1251")
+_STRAY_BYTES: Final = re.compile(rb"[\x01-\x03\x05-\x08\x0b\x0e-\x1f]")
+"""Control characters, for which chardet would take a short text for binary data. UTF-16 needs 0 and 4."""
 _CONTROL: Final = re.compile(r"[\x00-\x08\x0b\x0e-\x1f]")
 _CONTROLS_OF_TEXT: Final = 0.05
 """The largest share of control characters in a text file. Exports often contain a few stray ones."""
@@ -53,30 +46,24 @@ def _check_is_text(sample: str) -> None:
 
 
 def _encoding(open_file: Opener) -> str:
-    """Return the encoding that the byte order mark specifies, or else the most likely one."""
+    """Detect the encoding. Raise `TableError` if the file is binary, or is garbled in that encoding."""
+    import chardet  # slow to import
+
     with open_file() as file:
-        start = file.read(1000)
-        if marked := next((name for mark, name in _MARKS if start.startswith(mark)), None):
-            return marked
-        zeros = (start[::2].count(0), start[1::2].count(0))
-        if max(zeros) > len(start) // 8:
-            return "utf-16-be" if zeros[0] > zeros[1] else "utf-16-le"
-        file.seek(0)
-        decoder = codecs.getincrementaldecoder("utf-8")()
-        sample = b""
-        try:
-            while chunk := file.read(MB):
-                sample = sample or (b"" if chunk.isascii() else chunk)
-                decoder.decode(chunk)
-            decoder.decode(b"", final=True)
-        except UnicodeDecodeError:
-            return max(_CODE_PAGES, key=lambda name: _likeness(sample.decode(name, "replace")))
-    return "utf-8"
-
-
-def _likeness(text: str) -> int:
-    """Return the number of Russian characters minus the number of other non-ASCII characters."""
-    return len(_RUSSIAN.findall(text)) - len(_FOREIGN.findall(text))
+        sample = start = file.read(MB)
+        skipped_lines = 0
+        while sample and sample.isascii():
+            skipped_lines += sample.count(b"\n")
+            sample = file.read(MB)
+    sample = _STRAY_BYTES.sub(b" ", sample or start)
+    # Many short texts in Windows-1251, such as «мг», are plausible in the DOS code page too.
+    encodings = (*_ENCODINGS, "cp866") if garbled_line(sample.decode("cp1251", "replace")) else _ENCODINGS
+    encoding = chardet.detect(sample, max_bytes=MB, include_encodings=encodings)["encoding"]
+    if encoding is None:
+        raise no_table()
+    if not encoding.lower().startswith("utf") and (line := garbled_line(sample.decode(encoding, "replace"))):
+        raise TableError(GARBLED, skipped_lines + line)
+    return encoding
 
 
 class TextTable:
@@ -124,7 +111,10 @@ class TextTable:
                 yield _CONTROL.sub(" ", line)
 
     def rows(self, delimiter: str) -> Iterator[tuple[int, list[str]]]:
-        """Yield each row with the number of its first line. A misplaced quote affects only its own line."""
+        """Yield each row with the number of its first line. A misplaced quote affects only its own line.
+
+        Text exports, such as those of 1C, do not always escape the quotes in a cell.
+        """
         csv.field_size_limit(max(csv.field_size_limit(), MAX_ROW_CHARACTERS))
         lines = self._lines()
         number = 1 + self._skipped_lines

@@ -2,9 +2,15 @@
 
 from __future__ import annotations
 
+from typing import Final
+
 from medmost.domain.limits import MAX_TABLE_COLUMNS, MAX_TABLE_ROWS
 from medmost.translation import Message
 from medmost.translation import gettext as _
+
+GARBLED: Final = _(
+    "the text is garbled, because its encoding is not supported: save the file as .xlsx or as CSV in UTF-8"
+)
 
 
 class TableError(Exception):
@@ -15,6 +21,7 @@ class TableError(Exception):
         if line is not None:
             message = _("line {line}: {reason}").format(line=line, reason=message)
         self.ru, self.en = message
+        self.line = line
 
 
 def no_table() -> TableError:

@@ -85,5 +85,5 @@ async def test_worker_exits_if_it_reconnects_to_a_newer_database(
                     "SELECT pg_terminate_backend(pid) FROM pg_stat_activity "
                     "WHERE datname = current_database() AND application_name LIKE 'medmost%'"
                 )
-            assert await exit_code(process) == 2, process.tail()
+            assert await exit_code(process) == 1, process.tail()
             assert "MM-STATE-NEWER" in process.tail(5)

@@ -50,7 +50,6 @@ def cells(consents: Any) -> list[list[str]]:
         text(";").encode("utf-8-sig"),
         text(";", end="\r\n").encode("cp1251"),
         text(";").encode("cp866"),
-        text(";").encode("mac_cyrillic"),
         text("\t", end="\r\n").encode("utf-16"),
         text("\t").encode("utf-16-le"),
         ("sep=;\r\n" + text(";")).encode("cp1251"),
@@ -58,7 +57,7 @@ def cells(consents: Any) -> list[list[str]]:
         text(end="\r").encode(),
         text("|").encode(),
     ],
-    ids="plain excel-utf8 semicolons windows-1251 dos mac unicode-text utf-16 sep tabs old-mac bars".split(),
+    ids="plain excel-utf8 semicolons windows-1251 dos unicode-text utf-16 sep tabs old-mac bars".split(),
 )
 def test_text_of_any_spreadsheet_is_read(tmp_path: Path, body: bytes) -> None:
     assert cells(read(tmp_path, body)) == ROWS

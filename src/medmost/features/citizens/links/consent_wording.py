@@ -18,6 +18,7 @@ from typing import Any, Final
 from medmost.domain.consent_dates import OPEN_LIMIT, without_dates
 from medmost.domain.consent_papers import TEXT_KEYS, wording
 from medmost.domain.identity import name_key
+from medmost.files.garbled_text import has_foreign_letter, other_readings
 from medmost.files.spreadsheets import is_error_value
 
 
@@ -100,10 +101,24 @@ def is_consent(consent: dict[str, Any]) -> bool:
     """Return whether a consent names a text, a paper or a non-empty file, and nothing contradicts it."""
     if consent.get("sha256") == _EMPTY_FILE or any(consent.get(key) is False for key in _FLAG_KEYS):
         return False
+    if is_garbled(consent):
+        return False
     parts = {key: str(value) for key, value in consent.items() if value}
     if any(is_denial(text) if key in TEXT_KEYS else _has_denial_word(text) for key, text in parts.items()):
         return False
     return any(_has_content(text) and not is_denial(text) for text in parts.values())
+
+
+def is_garbled(consent: dict[str, Any]) -> bool:
+    """Return whether the text of a consent may be a refusal that was decoded with the wrong code page."""
+    return any(_is_garbled_text(str(consent.get(key) or "")) for key in TEXT_KEYS)
+
+
+@lru_cache(1024)
+def _is_garbled_text(text: str) -> bool:
+    if text.isascii():
+        return False
+    return (has_foreign_letter(text) or any(map(is_denial, other_readings(text)))) and not is_denial(text)
 
 
 def is_denial(text: str) -> bool:

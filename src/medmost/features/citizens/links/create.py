@@ -13,7 +13,7 @@ from medmost.domain.identity import Person, compare_with_consenter
 from medmost.domain.record import POLICY
 from medmost.domain.values.normalize import policy_number
 from medmost.features.citizens.links import families
-from medmost.features.citizens.links.consent_wording import is_consent
+from medmost.features.citizens.links.consent_wording import is_consent, is_garbled
 from medmost.store.records import links, pairs, patients
 from medmost.store.transaction import Transaction
 from medmost.sync.commit import review_links
@@ -165,6 +165,15 @@ def validate_link_request(link_request: LinkRequest) -> None:
         )
     if not (oid.isascii() and oid.isdigit()):
         raise rejection("MM-LINK-ACCOUNT", _("an ESIA account number must contain only digits"), "oid")
+    if is_garbled(link_request.consent):
+        raise rejection(
+            "MM-LINK-CONSENT",
+            _(
+                "the consent is garbled by a wrong encoding, or has a letter that is neither Russian nor "
+                "Latin: correct the text, or save the list as .xlsx"
+            ),
+            "consent",
+        )
     if not is_consent(link_request.consent):
         raise rejection(*NO_CONSENT, "consent")
 

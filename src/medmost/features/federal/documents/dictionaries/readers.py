@@ -141,10 +141,10 @@ def _json(file: Path) -> Any:
         body = orjson.loads(decoded(read_limited(file, MAX_TABLE_BYTES)))
     except OSError as error:
         raise Fatal("MM-DICT-FILE", reason(file, error)) from error
-    except (orjson.JSONDecodeError, TableError) as error:
-        if isinstance(error, orjson.JSONDecodeError):
-            raise file_error(file, _("not valid JSON, line {line}").format(line=error.lineno)) from error
-        raise file_error(file, _("not valid JSON")) from error
+    except orjson.JSONDecodeError as error:
+        raise file_error(file, _("not valid JSON, line {line}").format(line=error.lineno)) from error
+    except TableError as error:
+        raise file_error(file, Message.of(error) if error.line else _("not valid JSON")) from error
     if is_too_deep(body):
         raise file_error(file, _("nested more than {max_depth} levels deep").format(max_depth=MAX_DEPTH))
     return body

@@ -85,10 +85,18 @@ def options(command: Any) -> set[str]:
     }
 
 
+def present_text(page: Path) -> str:
+    """Return a document without the parts of the changelog that may name deleted commands and codes."""
+    text = read_text(page)
+    if page.name != "CHANGELOG.md":
+        return text
+    return re.sub(r"### Removed\n.*?(?=\n##|\Z)", "", text.split("\n## ")[1], flags=re.DOTALL)
+
+
 def mentioned_commands() -> Iterator[tuple[Path, str]]:
     """Yield each `medmost …` command from the documentation's shell blocks and code spans."""
     for page in ALL_DOCUMENTS:
-        text = read_text(page)
+        text = present_text(page)
         for block in re.findall(r"```sh\n(.*?)```", text, re.DOTALL):
             for line in block.replace("\\\n", " ").splitlines():
                 if line.split("#")[0].strip().startswith("medmost "):
@@ -150,7 +158,7 @@ def test_every_error_code_is_in_the_catalog() -> None:
 def test_mentioned_error_codes_exist() -> None:
     known = error_codes()
     for page in ALL_DOCUMENTS:
-        assert set(CODE.findall(read_text(page))) <= known | CODE_PREFIXES, page
+        assert set(CODE.findall(present_text(page))) <= known | CODE_PREFIXES, page
 
 
 # ---------------------------------------------------------------- simulator

@@ -9,7 +9,7 @@ from collections import Counter
 
 import pytest
 
-from medmost.features.federal.booking.admission import Admission
+from medmost.features.federal.booking.admission import MAX_STARTING_CALLS, Admission
 from medmost.systems.soap.envelope import IncomingCall
 from simulation.loop import SimLoop
 
@@ -107,6 +107,17 @@ def test_nobody_is_rejected_below_the_capacity_before_or_after_an_overload(rush)
     assert city.run(0.6 * CAPACITY, 30).keys() == {"confirmed"}
     assert city.run(3 * CAPACITY, 20)["rejected"]
     assert city.run(0.5 * CAPACITY, 30).keys() == {"confirmed"}
+
+
+def test_quiet_period_after_an_overload_saves_up_only_a_small_burst(rush):
+    city = rush(5)
+    assert city.run(3 * CAPACITY, 20)["rejected"]
+
+    async def burst():
+        await asyncio.sleep(25)
+        return sum(city.admission.admit() for _ in range(1000))
+
+    assert MAX_STARTING_CALLS <= city.loop.run_until_complete(burst()) < 5 * CAPACITY
 
 
 def test_stalled_database_rejects_nobody_in_a_quiet_service(rush):

@@ -88,12 +88,14 @@ def test_raised_limit_persists_between_claims() -> None:
 
 
 def test_slow_response_resets_limit() -> None:
+    """The free slots are negative while more requests run than the limit allows."""
     bulkheads = Bulkheads(30)
-    for _ in range(10):
+    base_limit, running = 6, 10
+    for _ in range(running):
         bulkheads.start_request("slot", 0.0)
-    assert bulkheads.free_slots("slot", 0, SLOW_RESPONSE_SECONDS + 1) == 6 - 10
+    assert bulkheads.free_slots("slot", 0, SLOW_RESPONSE_SECONDS + 1) == base_limit - running
     bulkheads.finish_request("slot", 0.0, SLOW_RESPONSE_SECONDS + 1)
-    assert bulkheads.free_slots("slot", 0, 0.5) == 6 - 9
+    assert bulkheads.free_slots("slot", 0, 0.5) == base_limit - (running - 1)
 
 
 def test_snapshot_is_isolated_from_later_changes() -> None:

@@ -15,7 +15,9 @@ from medmost.store.controls.drift import DriftRow
 from medmost.store.transaction import Transaction
 
 EVERY_CLINIC: Final = "*"
-"""In place of an OID, this extends a hold to all clinics. An empty OID stands for records without one."""
+"""In place of an OID, this extends a hold to all clinics. The other OIDs remain its only witnesses."""
+_NO_CLINIC: Final = ""
+"""The OID of records without one. They can be any clinic's, so all clinics are held and are witnesses."""
 _PREFIX: Final = "hold.clinics."
 
 
@@ -27,19 +29,21 @@ class HoldScope(NamedTuple):
     @property
     def held_clinics(self) -> list[str]:
         """The clinics that the hold covers. An empty list means all."""
-        is_limited = len(self.clinics) <= MAX_HELD_CLINICS and self.clinics.isdisjoint(("", EVERY_CLINIC))
+        is_limited = len(self.clinics) <= MAX_HELD_CLINICS and self.clinics.isdisjoint(
+            (_NO_CLINIC, EVERY_CLINIC)
+        )
         return sorted(self.clinics) if is_limited else []
 
     @property
     def witnesses(self) -> list[str]:
         """The clinics whose records can show that the field has returned. An empty list means all."""
-        return [] if "" in self.clinics else sorted(self.clinics - {EVERY_CLINIC})
+        return [] if _NO_CLINIC in self.clinics else sorted(self.clinics - {EVERY_CLINIC})
 
     def covers(self, clinic: str) -> bool:
-        return not clinic or clinic in self.clinics or not self.held_clinics
+        return clinic == _NO_CLINIC or clinic in self.clinics or not self.held_clinics
 
     def is_witness(self, clinic: str) -> bool:
-        return clinic in self.clinics or "" in self.clinics or self.clinics <= {EVERY_CLINIC}
+        return clinic in self.clinics or _NO_CLINIC in self.clinics or self.clinics <= {EVERY_CLINIC}
 
 
 def load(tx: Transaction) -> defaultdict[int, HoldScope]:

@@ -12,8 +12,8 @@ from medmost.sync.pairs.context import MappedObservation
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 
 
-def is_blocked_by_erasure(work: UnitOfWork, record: MappedObservation) -> bool:
-    """Return whether an unpaired record belongs to an erased patient who has no active link.
+def block_if_erased(work: UnitOfWork, record: MappedObservation) -> bool:
+    """Block an unpaired record of an erased patient who has no active link. Return whether it is blocked.
 
     A policy with a new number is detected by its SNILS and birth date. In that case the new number is also
     marked as erased. The ID of a blocked record is stored, so that a new link can read the record.

@@ -13,7 +13,7 @@ from medmost.domain.states import Hold, Presence
 from medmost.store.records import counterparts, pending_reads
 from medmost.store.records.counterparts import Counterpart
 from medmost.store.records.pairs import PairRow
-from medmost.sync.matching.erased_patients import is_blocked_by_erasure
+from medmost.sync.matching.erased_patients import block_if_erased
 from medmost.sync.matching.find_pair import is_for_other_patient
 from medmost.sync.matching.reassignment import reassign_record, separate_copy
 from medmost.sync.pairs.context import MappedObservation
@@ -31,7 +31,7 @@ def restore(work: UnitOfWork, record: MappedObservation, ref: str, counterpart: 
     side = observation.side
     pair_id, gone_version = work.alias(kind, side, ref)
     is_outdated = gone_version is not None and not observation.gone and observation.version <= gone_version
-    if pair_id is not None or is_outdated or is_blocked_by_erasure(work, record):
+    if pair_id is not None or is_outdated or block_if_erased(work, record):
         return
     owner = work.rows.get(work.alias(kind, side.other, counterpart.other_ref)[0] or 0)
     refs = {side: ref}
@@ -65,7 +65,7 @@ def resume(work: UnitOfWork, row: PairRow, record: MappedObservation) -> PairRow
     moved = is_for_other_patient(work, row, record)
     if side is Side.EMIAS:
         return reassign_record(work, row, record) if moved else row
-    if is_blocked_by_erasure(work, record):
+    if block_if_erased(work, record):
         _drop_side(work, row, side)
         return None
     if moved:

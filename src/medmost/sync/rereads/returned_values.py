@@ -72,6 +72,15 @@ class ReturnedValues:
     def _add_record(
         self, work: WorkingSet, name: str, record: MappedObservation, *, is_tracked: bool, is_edited: bool
     ) -> None:
+        """Add a record to the evidence about one field.
+
+        If the record lacks the value, it goes into `still_lost`, unless a user's edit may have cleared the
+        value. In that case, only a restricted record counts, in `released`. An unedited record of a clinic
+        that is no witness also goes into `elsewhere`.
+
+        If a witness's record has the value, it goes into `regained` if its loss was tracked, and otherwise
+        into `with_value`. Each collection stops growing at the size that a decision needs.
+        """
         ref = record.observation.ref
         row = work.loaded_pair(self._kind, Side.EMIAS, ref)
         if row is None or record.reading is None:

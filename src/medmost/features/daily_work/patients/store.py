@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable
+from operator import attrgetter
 from typing import Final, NamedTuple
 
 from medmost.operations.results import Coverage
@@ -16,15 +17,28 @@ SAMPLE_SIZE: Final = 500
 def numbers_of(tx: Transaction, ids: Iterable[int]) -> dict[int, bytes | None]:
     """Return the patient of each pair, starting with the policies."""
     query = "SELECT kind != 'policy', id, patient_index FROM pair WHERE id IN (?…)"
-    return {row[1]: row[2] for row in sorted(query_in(tx, query, (), sorted(ids)))}
+    return {id_: patient for _, id_, patient in sorted(query_in(tx, query, (), sorted(ids)))}
 
 
 def versions(tx: Transaction, numbers: Iterable[bytes]) -> dict[int, tuple[str, int]]:
     """Return the kind and the EMIAS version of each open pair under these numbers."""
     query = "SELECT id, kind, e_version, state FROM pair WHERE patient_index IN (?…)"
-    return {
-        row[0]: (row[1], row[2]) for row in query_in(tx, query, (), sorted(numbers)) if row[3] != "closed"
-    }
+    rows = query_in(tx, query, (), sorted(numbers))
+    return {id_: (kind, version) for id_, kind, version, state in rows if state != "closed"}
+
+
+class _SampledPair(NamedTuple):
+    """`copy` and `source` are the presences in Gosuslugi and EMIAS. `edition` is that of the document."""
+
+    kind: str
+    state: str
+    behind: str
+    copy: str
+    id: int
+    source: str
+    cause: str | None
+    exposed: int | None
+    edition: str | None
 
 
 class Sample(NamedTuple):
@@ -57,22 +71,21 @@ def sample(tx: Transaction, kinds: Collection[str], is_shown: Callable[[str], bo
         "(SELECT exposed FROM pair_cause WHERE pair_cause.pair = pair.id) AS exposed "
         "FROM pair WHERE patient_index IN (?…)) AS sampled"
     )
-    rows = list(query_in(tx, query, (), sorted({row[0] for row in (*linked, *previous)})))
-    ignored = set_aside.among(tx, [row[4] for row in rows if "G" in row[2] and row[3] == "here"])
+    numbers = {number for number, *_ in (*linked, *previous)}
+    rows = [_SampledPair(*row) for row in query_in(tx, query, (), sorted(numbers))]
+    ignored = set_aside.among(tx, [row.id for row in rows if "G" in row.behind and row.copy == "here"])
     total = 0
     invisible = []
     withheld = []
-    for kind, state, behind, copy, id_, source, cause, exposed, edition in sorted(
-        rows, key=lambda row: row[:5]
-    ):
-        if kind not in kinds or source != "here" or state == "closed":
+    for row in sorted(rows, key=attrgetter("kind", "state", "behind", "copy", "id")):
+        if row.kind not in kinds or row.source != "here" or row.state == "closed":
             continue
-        if state == "withheld":
-            withheld.append(id_)
+        if row.state == "withheld":
+            withheld.append(row.id)
             continue
         total += 1
-        awaits_update = "G" in behind and id_ not in ignored
-        is_current = copy == "here" and not awaits_update and not exposed and cause != "correction_held"
-        if not is_current or (edition and is_shown(edition) is False):
-            invisible.append((id_, cause))
+        awaits_update = "G" in row.behind and row.id not in ignored
+        is_outdated = awaits_update or row.exposed or row.cause == "correction_held"
+        if row.copy != "here" or is_outdated or (row.edition and is_shown(row.edition) is False):
+            invisible.append((row.id, row.cause))
     return Sample(Coverage(total - len(invisible), total, len(linked) == SAMPLE_SIZE), invisible, withheld)

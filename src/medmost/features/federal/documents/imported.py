@@ -68,7 +68,7 @@ def import_signed_file(
         rejected so that an operator can inspect it, and the reason is returned.
 
     Raises:
-        OtherPatient: The file identifies a different patient.
+        WrongPatient: The file identifies a different patient.
         Refused MM-DOC-FILE: The file's edition is unknown, or nothing in it identifies the patient.
     """
     header = checked.header

@@ -1,7 +1,7 @@
 """Kill `medmost run` while it synchronizes the simulated Gosuslugi with a third-party FHIR server.
 
 Users change policies in both systems, and each system's own history must show each change exactly once.
-For a longer run, use `make fhir ARGS="--server hapi --kills 100 --people 150 --seed 7"`.
+For a longer run, use `make chaos-fhir ARGS="--server hapi --kills 100 --people 150 --seed 7"`.
 """
 
 from __future__ import annotations
@@ -234,7 +234,7 @@ async def run_scenario(
 
 
 async def main() -> int:
-    parser = argparse.ArgumentParser(prog="make fhir", description=__doc__)
+    parser = argparse.ArgumentParser(prog="make chaos-fhir", description=__doc__)
     parser.add_argument("--server", choices=("hapi", "medplum"), default="hapi")
     parser.add_argument("--kills", type=int, default=50)
     parser.add_argument("--people", type=int, default=100)

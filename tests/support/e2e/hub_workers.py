@@ -2,7 +2,7 @@
 
 The hub retries its calls, sends them to both workers at once and disconnects. EMIAS is slow, rejects requests
 or loses them. After the faults stop, a confirmed booking must exist, a rejected one must not, and no slot may
-have two patients. For a longer run, use `make booking ARGS="--workers 300 --seed N"`.
+have two patients. For a longer run, use `make simulate-bookings ARGS="--workers 300 --seed N"`.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
 """Kill a migration repeatedly, and verify the result with the simulator's exports and write log.
 
-`make migration` runs it at full size. Pass `--people`, `--kills` and `--seed` to change the defaults.
+`make chaos-migration` runs it at full size. Pass `--people`, `--kills` and `--seed` to change the defaults.
 
 Kills are timed in CPU seconds, so that they cover the entire migration even on a busy machine.
 """
@@ -168,7 +168,7 @@ async def _step(systems: Systems) -> str:
 
 
 async def main() -> int:
-    parser = argparse.ArgumentParser(prog="make migration", description=__doc__)
+    parser = argparse.ArgumentParser(prog="make chaos-migration", description=__doc__)
     parser.add_argument(
         "--people", type=int, default=31_000, help="about 6.5 objects each, in twelve records"
     )

@@ -1,4 +1,4 @@
-"""Play a few randomized booking scenarios. `make booking` plays any number of them."""
+"""Play a few randomized booking scenarios. `make simulate-bookings` plays any number of them."""
 
 from __future__ import annotations
 

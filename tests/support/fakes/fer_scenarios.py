@@ -4,8 +4,9 @@ In the end, every confirmed booking must exist, no rejected booking may exist, a
 patients. The hub books, retries, disconnects and cancels. EMIAS is slow, loses requests and responses, or is
 unavailable. Processes crash during requests, while polling and delivery continue in the background.
 
-To run more scenarios, use `make simulate-bookings ARGS="--days 500 --seed N"`. With `--workers 300`, it instead runs
-two real workers on PostgreSQL for 300 seconds and kills them repeatedly (`support/e2e/hub_workers.py`).
+To run more scenarios, use `make simulate-bookings ARGS="--days 500 --seed N"`. With `--workers 300`,
+it instead runs two real workers on PostgreSQL for 300 seconds and kills them repeatedly
+(`support/e2e/hub_workers.py`).
 """
 
 from __future__ import annotations

@@ -26,7 +26,7 @@ async def test_hold_that_replan_adds_stops_a_new_record(
         await env.synchronize()
         for ref in ("held", "sent"):
             env.emias.put("result", result(ANNA, ref), ref)
-        await env.engine.poll_all()
+        await env.engine.poll_once()
         query = "SELECT COUNT(*) FROM delivery WHERE kind = 'result'"
         assert await env.database.read(lambda tx: tx.execute(query).fetchone()[0]) == 1
         await env.synchronize()

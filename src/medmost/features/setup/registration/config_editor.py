@@ -70,7 +70,10 @@ class Installation:
         path = self.folder / file
         text = path.read_text(encoding="utf-8-sig") if path.exists() else ""
         document = tomlkit.parse(text)
-        document.setdefault(section, tomlkit.table())[key] = value
+        table: Any = document
+        for part in section.split("."):
+            table = table.setdefault(part, {})
+        table[key] = value
         self._write(path, document.as_string(), 0o644)
 
     def secret(self, name: str) -> str:

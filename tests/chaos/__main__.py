@@ -3,7 +3,7 @@
 make chaos ARGS="--broker rabbitmq --seconds 60 --workers 2 --seed 7"
 make chaos ARGS="--alone --kills 100"    repeatedly kill a single process that uses SQLite
 make chaos ARGS=--faults                 inject each fault of the two systems in turn
-make chaos ARGS=--maintenance            upgrade, restart and switch over every component
+make chaos ARGS=--maintenance            restart and switch over every component
 make chaos ARGS=--replicated             kill and freeze the nodes of three-node brokers in turn
 """
 

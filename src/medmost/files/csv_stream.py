@@ -20,9 +20,8 @@ Opener = Callable[[], IO[bytes]]
 
 _DELIMITERS: Final = (";", ",", "\t", "|")
 _ENCODINGS: Final = ("utf-8", "utf-8-sig", "utf-16", "utf-16-le", "utf-16-be", "utf-32", "cp1251")
-_STRAY_BYTES: Final = re.compile(rb"[\x01-\x03\x05-\x08\x0b\x0e-\x1f]")
-"""Control characters, for which chardet would take a short text for binary data. UTF-16 needs 0 and 4."""
 _CONTROL: Final = re.compile(r"[\x00-\x08\x0b\x0e-\x1f]")
+_CONTROL_BYTE: Final = re.compile(_CONTROL.pattern.encode())
 _CONTROLS_OF_TEXT: Final = 0.05
 """The largest share of control characters in a text file. Exports often contain a few stray ones."""
 _SEPARATOR_LINE: Final = re.compile(r'"?sep=(.)"?\r?\n?', re.IGNORECASE)
@@ -55,7 +54,10 @@ def _encoding(open_file: Opener) -> str:
         while sample and sample.isascii():
             skipped_lines += sample.count(b"\n")
             sample = file.read(MB)
-    sample = _STRAY_BYTES.sub(b" ", sample or start)
+    sample = sample or start
+    cleaned, controls = _CONTROL_BYTE.subn(b" ", sample)
+    if controls <= max(1, _CONTROLS_OF_TEXT * len(sample)):
+        sample = cleaned  # for a few stray ones, chardet would take a short text for binary data
     # Many short texts in Windows-1251, such as «мг», are plausible in the DOS code page too.
     encodings = (*_ENCODINGS, "cp866") if garbled_line(sample.decode("cp1251", "replace")) else _ENCODINGS
     encoding = chardet.detect(sample, max_bytes=MB, include_encodings=encodings)["encoding"]

@@ -25,7 +25,7 @@ def test_table_with_one_row_is_read(encoding: str) -> None:
     for text in TEXTS:
         for table in (f"code;title\r\n17;{text}\r\n", f"code;title\n17;{text}"):
             assert decoded(table.encode(encoding)) == table
-    assert decoded("code;title\n17;\x01да".encode(encoding)) == "code;title\n17; да"
+    assert decoded("code;title\n17;\x00да".encode(encoding)) == "code;title\n17; да"
 
 
 def test_encoding_is_detected_after_a_megabyte_without_russian_text() -> None:

@@ -22,9 +22,10 @@ def rank_of(context: Context, pair: Pair, side: Side, now: float, *, retracts: b
     is_booking = is_upcoming and (side is Side.EMIAS or pair.emias.presence == Presence.NEVER)
     if retracts or is_booking or Hold.REASSIGNED in pair.holds:
         return URGENT_RANK
-    if source.presence != Presence.HERE or source.modified_ms is None or pair.pending_decisions:
+    modified_ms = source.modified_ms
+    if source.presence != Presence.HERE or modified_ms is None or pair.pending_decisions:
         return context.kind_order(pair.kind)
-    changed_at = max(source.modified_ms, target.modified_ms or 0) / 1000
+    changed_at = max(modified_ms, target.modified_ms or 0) / 1000
     if now - changed_at <= CURRENT_SECONDS:
         return context.kind_order(pair.kind)
     # Only the first copy of a patient's record can wait for its day. Other records refer to the remaining

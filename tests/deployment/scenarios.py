@@ -226,6 +226,7 @@ def under_compose(machine: Machine, current: str) -> Iterator[str]:
     compose(back_up)
     compose.select_image("")
     compose(block("backup", "With Compose", "mapping check").replace("docker compose build medmost", ""))
+    compose("docker compose stop medmost deliver")
     compose("docker compose up -d --wait && docker compose exec medmost medmost check")
     compose.expect_image(CURRENT)
     yield done("upgrade")

@@ -252,7 +252,6 @@ def test_manual_has_no_history_or_test_names(lang: str) -> None:
         r"|\b(?:earlier|previous) releases\b|\bsince (?:release|version)\b|\bnow (?:has|uses|supports)\b"
     )
     texts = {page.name: read_text(page) for page in DOCS.glob(f"{lang}/*.md")}
-    texts["backup.md"] = re.sub(r"(?m)^\| [\d.]+ \|", "", texts["backup.md"])  # the upgrade steps by release
     matches = {name: re.findall(pattern, text) for name, text in texts.items()}
     assert {name: hits for name, hits in matches.items() if hits} == {}, (
         "Move history to CHANGELOG.md, and test names to docs/dev/."

@@ -62,6 +62,11 @@ def test_changelog_starts_with_the_reported_version_and_says_where_to_get_each_r
     assert re.findall(r"(?m)^\| ([\d.]+) \| `", changelog) == sections
 
 
+def test_each_release_starts_with_a_summary_of_five_lines() -> None:
+    summaries = re.findall(r"(?ms)^## \[(.+?)\].*?\n(.*?)^### ", (ROOT / "CHANGELOG.md").read_text())
+    assert {len(summary.strip().splitlines()) for _, summary in summaries} == {5}
+
+
 @pytest.mark.slow
 @pytest.mark.release
 def test_release_is_reproducible(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

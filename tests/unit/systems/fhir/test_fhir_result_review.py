@@ -8,7 +8,6 @@ import pytest
 
 from medmost.domain.record import Side
 from medmost.domain.states import DocumentState
-from medmost.features.daily_work.patients.records import explain_causes
 from medmost.features.daily_work.status.collect import current_status
 from medmost.features.daily_work.status.schemas import is_in_sync
 from medmost.features.federal.documents import signing_queue
@@ -18,8 +17,6 @@ from medmost.mapping.load import with_in_person_services
 from medmost.store import settings
 from medmost.store.channels import documents
 from medmost.store.controls import result_review, safety_stops
-from medmost.store.records import pairs
-from medmost.sync.pairs.working_set import WorkingSet
 from medmost.sync.rereads.promises import stated_times
 from medmost.sync.rereads.verification import Verification
 from medmost.upgrades.result_review import ResultReview
@@ -137,23 +134,6 @@ async def test_review_withdraws_hiv_rows_and_hides_shared_notes(tmp_path, monkey
         )
         assert (await progress(app), await app.database.read(safety_stops.active)) == (None, [])
         assert (is_in_sync(await current_status(app.engine)), await differences(app)) == (True, [])
-
-
-async def test_operator_sees_that_the_name_was_the_reason(tmp_path) -> None:
-    async with clinic_with("panel", "withheld").synchronized(tmp_path, compiled=LISTED) as app:
-        status = await current_status(app.engine)
-
-        def explain(tx):
-            work = WorkingSet(tx, app.context)
-            rows = work.open_pairs(pairs.ids_in_states(tx, ["result"], ["withheld"], 9))
-            causes = explain_causes(app_of(app, tmp_path), work, rows, status)
-            return {row.pair.emias.ref: causes[row.pair.id] for row in rows}
-
-        causes = await app.database.read(explain)
-        assert {ref: (cause.code, "names a test" in cause.text["en"]) for ref, cause in causes.items()} == {
-            "panel": ("restricted", True),
-            "withheld": ("restricted", False),
-        }
 
 
 async def test_review_continues_after_an_outage_and_an_unreadable_record(tmp_path) -> None:

@@ -75,7 +75,7 @@ _EXPLANATIONS: Final = {
     ),
 }
 _RESTRICTED_BY_NAME: Final = Label(
-    "withheld from the patient: its title or a row names a test that a doctor must communicate in person"
+    "withheld from the patient: its text names a test that a doctor must communicate in person"
 )
 VISIBLE_LABELS: Final = Choices(
     {

@@ -50,6 +50,9 @@ def explain_records(
     records = []
     for row in rows:
         cause = found[row.pair.id]
+        # Only HIV tests are recognized by name, so this reason is a value. `pair_line` journals the view.
+        if values and cause and cause.code == Reason.RESTRICTED and _is_restricted_by_name(app, row):
+            cause = restricted_by_name(cause.since)
         reasons = visibility_of(work, row).reasons
         is_named = values and reasons.isdisjoint({Reason.RESTRICTED, Reason.NO_CONSENT})
         fields = history.readable_fields(app.context, row) if is_named else {}
@@ -98,8 +101,6 @@ def explain_causes(
             return obstacle or explanation(
                 "suspended" if Reason.LINK_SUSPENDED in reasons else "consent_ended"
             )
-        if Reason.RESTRICTED in reasons and _is_restricted_by_name(app, row):
-            return restricted_by_name(row.observed_at.get("emias"))
         if excluded := reasons & {Reason.RESTRICTED, Reason.HORIZON}:
             return explanation(max(excluded).value, row.observed_at.get("emias"))
         return _delivery_cause(row, own.state if own else "coming", pending.get(row.pair.id), status)

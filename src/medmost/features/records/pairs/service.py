@@ -256,6 +256,9 @@ def _card_fields(tx: Transaction, app: App, row: PairRow, include_values: bool) 
     merged = plan_pair(WorkingSet(tx, app.context), row).merged
     if include_values:
         disclose(View.RECORD, row.pair.id)
+    # The step that has withheld a record shows whether a name, a code or a label was the reason.
+    has_story = include_values or Reason.RESTRICTED not in reasons_of(row.pair)
+    story = journal.pair_history(tx, row.pair.id, latest=True) if has_story else []
     return {
         "pair": row.pair.id,
         "kind": row.pair.kind,
@@ -272,7 +275,7 @@ def _card_fields(tx: Transaction, app: App, row: PairRow, include_values: bool) 
             _delivery(delivery, row.pair, include_values)
             for delivery in deliveries.of_pairs(tx, [row.pair.id]).values()
         ],
-        "story": [orjson.loads(entry) for entry in journal.pair_history(tx, row.pair.id, latest=True)],
+        "story": [orjson.loads(entry) for entry in story],
         "history": _history(row.pair, app.context.kind(row.pair.kind)) if include_values else [],
     }
 

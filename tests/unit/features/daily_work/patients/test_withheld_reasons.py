@@ -1,0 +1,89 @@
+"""A role without access to values cannot tell why a result is withheld."""
+
+from __future__ import annotations
+
+import re
+
+import orjson
+import pytest
+
+from medmost.domain.record import Side
+from medmost.mapping.load import with_in_person_services
+from support.console.server import console_env, policy
+from support.memory.app import mappings
+from support.memory.patients import records, result
+
+CAUSES = {
+    "name": {"title": "Антитела к ВИЧ 1/2"},
+    "code": {"code": "A26.06.049"},
+    "label": {"access_label": "restricted"},
+}
+BY_NAME = "names a test"
+
+
+@pytest.fixture
+async def site(tmp_path, monkeypatch):
+    """Yield a console and the pair of each cause. Each patient's only result was published before."""
+    listed = with_in_person_services(mappings(), ["A26.06.049"])
+    monkeypatch.setattr("support.memory.app.mappings", lambda: listed)
+    async with console_env(tmp_path) as server:
+        env = server.backend
+        numbers = {cause: policy(index)["policyNumber"] for index, cause in enumerate(CAUSES)}
+        for index in range(len(CAUSES)):
+            env.emias.put("policy", policy(index))
+        await env.synchronize()
+        refs, pairs = {}, {}
+        for cause, number in numbers.items():
+            await env.link(number)
+            refs[cause] = env.emias.put("result", result(number, f"document-{len(refs)}"))
+            await env.synchronize()
+            query = "SELECT MAX(id) FROM pair WHERE kind = 'result'"
+            pairs[cause] = await env.database.read(lambda tx, query=query: tx.execute(query).fetchone()[0])
+        assert len(records(env, Side.GOSUSLUGI, "result")) == len(CAUSES)
+        for index, (cause, fields) in enumerate(CAUSES.items()):
+            env.emias.edit("result", refs[cause], **result(numbers[cause], f"document-{index}", **fields))
+        await env.synchronize()
+        assert records(env, Side.GOSUSLUGI, "result") == []
+        yield server, pairs
+
+
+def without_ids(body):
+    text = body.decode() if isinstance(body, bytes) else orjson.dumps(body).decode()
+    return re.sub(r"[\w.:+-]*\d[\w.:+-]*", "0", text)
+
+
+@pytest.mark.parametrize("role", ["viewer", "clerk", "link-officer", "security"])
+async def test_every_cause_looks_the_same(site, role):
+    server, pairs = site
+    async with server.browser(role) as client:
+        for path in ("/patients/{}?lang=en", "/pairs/{}?lang=en", "/api/v1/patients/{}", "/api/v1/pairs/{}"):
+            responses = [await client.request("GET", path.format(pair)) for pair in pairs.values()]
+            assert {status for status, _ in responses} == {200}
+            name, code, label = (without_ids(body) for _, body in responses)
+            assert name == code == label
+
+
+async def test_history_of_a_withheld_result_needs_access_to_values(site):
+    server, pairs = site
+    for values in (False, True):
+        _, card = await server.operate("pairs.card", pair=pairs["name"], values=values)
+        assert bool(card["story"]) == values
+
+
+async def test_operator_sees_the_name_as_the_reason_and_the_view_is_journaled(site):
+    server, pairs = site
+
+    def views(tx):
+        entries = [orjson.loads(entry) for (entry,) in tx.execute("SELECT entry FROM journal")]
+        return [
+            [(entry["act"], entry["actor"]) for entry in entries if pair in entry.get("viewed", ())]
+            for pair in pairs.values()
+        ]
+
+    async with server.browser("operator") as client:
+        pages = {
+            cause: (await client.request("GET", f"/patients/{pair}?lang=en"))[1].decode()
+            for cause, pair in pairs.items()
+        }
+    assert [cause for cause, page in pages.items() if BY_NAME in page] == ["name"]
+    assert await server.backend.database.read(views) == [[("record.list", "operator")]] * len(CAUSES)

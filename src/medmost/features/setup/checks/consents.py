@@ -8,7 +8,6 @@ from medmost.crypto.cipher import Cipher
 from medmost.domain.consent import Suspension
 from medmost.domain.errors import Fatal
 from medmost.domain.horizon import DAY_SECONDS
-from medmost.domain.record import Side
 from medmost.features.citizens.citizen.consent import is_version_reused
 from medmost.features.citizens.links.consent_template import load_template
 from medmost.features.citizens.links.consent_terms import SERVICES, UNNAMED_RECIPIENT, Terms, find_gaps
@@ -31,7 +30,6 @@ def check_consents(tx: Transaction, terms: Terms) -> list[CheckFinding]:
         *_check_template(tx, terms),
         *_check_recipients(tx, terms),
         *_check_legal_bases(terms),
-        *_check_unlinked_bookings(terms),
     ]
 
 
@@ -134,23 +132,6 @@ def _check_legal_bases(terms: Terms) -> Iterator[CheckFinding]:
             "MM-LINK-BASIS",
             _("the consent states no legal basis for the processing that continues after a withdrawal"),
             _("state the basis in {names}").format(names=names),
-        )
-
-
-def _check_unlinked_bookings(terms: Terms) -> Iterator[CheckFinding]:
-    """Warn if bookings without a link are ignored although the configuration does not say so."""
-    has_bookings = any(kind.is_appointment and kind.is_remote(Side.GOSUSLUGI) for kind in terms.sent_kinds)
-    if has_bookings and terms.legal.unlinked_bookings is None:
-        yield _finding(
-            "MM-BOOKING-UNLINKED",
-            _(
-                "bookings by citizens without a link are ignored: the portal shows them as booked and keeps "
-                "their slots, but the clinic does not receive them"
-            ),
-            _(
-                "set legal.unlinked_bookings to forward or decline, or to ignore if another program "
-                "handles them"
-            ),
         )
 
 

@@ -9,7 +9,6 @@ from pathlib import Path
 from typing import Any, get_args
 
 import pytest
-from msgspec import structs
 
 from medmost.config import write_defaults
 from medmost.config.defaults import CONSENT_TEMPLATE
@@ -110,7 +109,7 @@ def test_consent_states_the_controller_version_and_configured_retention() -> Non
 
 async def findings(env: MemoryEnv, terms: Terms) -> dict[str, str]:
     found = await env.database.read(lambda tx: check_consents(tx, terms))
-    return {item.code: item.en for item in found if item.code != "MM-BOOKING-UNLINKED"}  # not about consents
+    return {item.code: item.en for item in found}
 
 
 async def agree(pages: CitizenService, session: CitizenSession) -> None:
@@ -257,11 +256,3 @@ async def test_export_omits_a_policy_that_is_not_certainly_the_citizens(tmp_path
             session_of(env, BORIS, "1002", birth_date=None, snils=None),
         ):
             assert (await pages.export(session))["policies"] == []
-
-
-@pytest.mark.parametrize("choice", [None, "ignore", "decline"])
-async def test_check_warns_until_bookings_without_a_link_have_a_setting(tmp_path: Path, choice) -> None:
-    async with memory_env(tmp_path) as env:
-        terms = citizen_pages(env, legal=structs.replace(LEGAL, unlinked_bookings=choice)).terms
-        found = await env.database.read(lambda tx: [item.code for item in check_consents(tx, terms)])
-        assert ("MM-BOOKING-UNLINKED" in found) is (choice is None)

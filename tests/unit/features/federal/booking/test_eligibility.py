@@ -47,6 +47,14 @@ async def test_last_name_may_differ_if_both_numbers_match(tmp_path, details, is_
         assert bool(response.first("Patient_Id")) == is_found
 
 
+def test_built_in_table_limits_pediatricians_and_gynecologists(tmp_path):
+    limits = {code: (post.min_age, post.max_age, post.sex) for code, post in load_posts(tmp_path).items()}
+    assert {code: limit for code, limit in limits.items() if any(limit)} == {
+        "201": (None, 17, None),
+        "46": (None, None, "female"),
+    }
+
+
 async def test_failed_identifications_are_counted_and_the_lockout_is_named(tmp_path):
     async with booking_env(tmp_path) as (env, hub):
         await hub.identify(ANNA)
@@ -127,7 +135,7 @@ async def test_attachment_excludes_only_other_district_clinics(tmp_path, attache
             )
             schedule = {"organization_oid": oid, "schedule_id": oid, "speciality_code": speciality}
             env.emias.put("schedule", record("schedule", from_date=None, to_date=None, **schedule))
-        env.emias.put("policy", record("policy", policy_number=NUMBER, clinic_oid=attached))
+        env.emias.put("policy", record("policy", policy_number=NUMBER, clinic_oid=attached, sex="female"))
         await env.synchronize()
         hub = connect_hub(env, FakeHubClient(), settings=FerSettings(attached_only=attached_only))
         await hub.identify(NUMBER)

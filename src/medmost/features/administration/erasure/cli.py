@@ -41,3 +41,9 @@ def show(erased: ErasedPerson) -> None:
             ),
             style="bold",
         )
+    if erased.remaining_cards:
+        message = _(
+            "Policies with the same SNILS remain, because they are held or have other details: pairs {ids}. "
+            "If one is this patient's, run the command again with its number"
+        )
+        print_localized(message.format(ids=", ".join(map(str, erased.remaining_cards))), style="bold")

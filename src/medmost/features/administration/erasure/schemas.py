@@ -15,7 +15,8 @@ class ErasedPerson(Struct):
     """The result of an erasure. `act` is the path of the certificate.
 
     From the date `clear_from`, the patient's data cannot be read from any backup, except those made before
-    `destroy_copies_before`.
+    `destroy_copies_before`. `remaining_cards` contains the pair IDs of the policies that have the patient's
+    SNILS but were not erased, because they are held or have other details.
     """
 
     act: str
@@ -23,6 +24,7 @@ class ErasedPerson(Struct):
     records: dict[str, int]
     clear_from: str
     destroy_copies_before: str | None
+    remaining_cards: list[int]
 
 
 @operation("person.erase", Right.LINKS)

@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import NamedTuple
 
+from msgspec.structs import replace
+
 from medmost.domain.identity import same_holder
 from medmost.domain.reasons import is_held
 from medmost.domain.record import POLICY
@@ -16,34 +18,41 @@ from medmost.sync.pairs.policy_identity import person_on
 
 
 class Scope(NamedTuple):
-    """The blind indexes of a patient's numbers, and the deleted cards whose numbers others have too."""
+    """The blind indexes of a patient's numbers, and the deleted cards whose numbers others have too.
+
+    `remaining_cards` have the patient's SNILS, but are not erased because they may be another person's.
+    """
 
     numbers: frozenset[bytes]
     deleted_cards: list[int]
+    remaining_cards: list[int]
 
 
 def scope_of(tx: Transaction, context: Context, number: str) -> Scope:
     """Return this policy number and the same patient's other numbers.
 
     Policies are connected to each other only while the patient has a link. The other policies of an unlinked
-    patient are therefore found here, if their SNILS, birth date and full name are the same.
+    patient are therefore found here, if their SNILS, birth date, first name and patronymic are the same.
     """
     numbers = patients.group(tx, links.patient_index(context.cipher, number))
     own = _cards(tx, context, numbers)
     deleted_cards = set()
+    candidates: dict[int, bytes | None] = {}
     # A deleted card may be that of the number's previous holder.
     for card in [row for row in own if not row.pair.closed] or own[-1:]:
         for other in _other_cards(tx, context, card):
-            if other.patient_index is None or other.patient_index in numbers:
+            candidates[other.pair.id] = index = other.patient_index
+            if index is None or index in numbers or not _has_same_holder(context, card, other):
                 continue
-            group = patients.group(tx, other.patient_index)
+            group = patients.group(tx, index)
             sharing = _cards(tx, context, group) if other.pair.closed else []
             # The records under a held policy's number may be another patient's.
             if not is_held(other.pair) and all(_has_same_holder(context, card, row) for row in sharing):
                 numbers |= group
             elif other.pair.closed:
                 deleted_cards.add(other.pair.id)
-    return Scope(numbers, sorted(deleted_cards))
+    remaining = {id_ for id_, index in candidates.items() if index not in numbers} - deleted_cards
+    return Scope(numbers, sorted(deleted_cards), sorted(remaining))
 
 
 def _cards(tx: Transaction, context: Context, numbers: frozenset[bytes]) -> list[PairRow]:
@@ -53,16 +62,19 @@ def _cards(tx: Transaction, context: Context, numbers: frozenset[bytes]) -> list
 
 
 def _other_cards(tx: Transaction, context: Context, card: PairRow) -> Iterator[PairRow]:
-    """Yield the policies of the same holder, unless an operator has found that they are another person's."""
+    """Yield the policies with the same SNILS, unless an operator has found that they are another person's."""
     person = person_on(context, card)
     ids = patients.with_snils(tx, context.cipher, person.snils) if person and person.snils else []
     for id_, other in pairs.by_ids(tx, context.cipher, set(ids) - {card.pair.id}).items():
         relations = (patients.relation(tx, card.pair.id, id_), patients.relation(tx, id_, card.pair.id))
-        if "another" not in relations and _has_same_holder(context, card, other):
+        if "another" not in relations:
             yield other
 
 
 def _has_same_holder(context: Context, card: PairRow, other: PairRow) -> bool:
     first = person_on(context, card)
     second = person_on(context, other)
-    return first is not None and second is not None and same_holder(first, second).answer == "same"
+    if first is None or second is None:
+        return False
+    # As under one policy number, a new last name alone does not make another person.
+    return same_holder(replace(first, last_name=second.last_name), second).answer == "same"

@@ -58,7 +58,7 @@ async def erase_person(app: App, request: ErasePerson) -> ErasedPerson:
     files = [_certificate_path(app, certificate.id), *([Path(request.file)] if request.file else [])]
     _create_certificates(files, render_certificate(certificate))
     try:
-        entry, erased = await app.database.write(lambda tx: _erase(tx, app, certificate, actor))
+        entry, erased, remaining = await app.database.write(lambda tx: _erase(tx, app, certificate, actor))
     except MedmostError:
         _delete(files)  # nothing was erased
         raise
@@ -74,9 +74,8 @@ async def erase_person(app: App, request: ErasePerson) -> ErasedPerson:
     if key_file is not None and key_file.unsaved is not None:
         raise key_file.unsaved
     before = certificate.open_copies.isoformat(timespec="minutes") if certificate.open_copies else None
-    return ErasedPerson(
-        str(files[-1]), certificate.id, certificate.records, certificate.clear_from.date().isoformat(), before
-    )
+    clear_from = certificate.clear_from.date().isoformat()
+    return ErasedPerson(str(files[-1]), certificate.id, certificate.records, clear_from, before, remaining)
 
 
 async def show_erasure_certificate(app: App, request: ShowErasureCertificate) -> str:
@@ -124,7 +123,7 @@ def _build_certificate(tx: Transaction, app: App, number: str, actor: str) -> Er
     """Collect the data for the certificate before the erasure makes it unreadable."""
     cipher = app.context.cipher
     now = app.context.clock.now()
-    patients, deleted_cards = scope_of(tx, app.context, number)
+    patients, deleted_cards, __ = scope_of(tx, app.context, number)
     known = erasure.pairs_of(tx, patients) | dict.fromkeys(deleted_cards, POLICY)
     consents = links.all_for_patients(tx, cipher, patients)
     if not known and not consents:
@@ -171,11 +170,11 @@ def _name(tx: Transaction, app: App, policies: list[int]) -> str:
 
 def _erase(
     tx: Transaction, app: App, certificate: ErasureCertificate, actor: str
-) -> tuple[str, ErasureEntry]:
-    """Erase the patient. Return the journal entry and the entry for the recovery log."""
+) -> tuple[str, ErasureEntry, list[int]]:
+    """Erase the patient. Return the journal entry, the entry for the recovery log and the remaining cards."""
     cipher = app.context.cipher
     now = app.context.clock.now()
-    patients, deleted_cards = scope_of(tx, app.context, certificate.policy)
+    patients, deleted_cards, remaining_cards = scope_of(tx, app.context, certificate.policy)
     ids = [*erasure.pairs_of(tx, patients), *deleted_cards]
     consent_marks = ended_consents.erasure_marks(tx, cipher, patients)
     ended_consents.add(tx, consent_marks, now)
@@ -186,7 +185,7 @@ def _erase(
     entry = {"act": "person.erase", "actor": actor, "erasure": certificate.id, "records": len(ids)}
     journal.append(tx, app.context.writer, now, entry, ids)
     logged = ErasureEntry(certificate.id, now, actor, marks, tuple(consent_marks))
-    return journal.newest(tx, act="person.erase", limit=1)[0], logged
+    return journal.newest(tx, act="person.erase", limit=1)[0], logged, remaining_cards
 
 
 def _write(file: Path, text: str, how: int) -> None:

@@ -15,6 +15,8 @@ from medmost.dispatch import operate
 from medmost.domain.errors import Fatal
 from medmost.domain.record import BOTH, Pair, Side
 from medmost.features.administration.database.restore import restore_state
+from medmost.features.administration.erasure.cli import show
+from medmost.features.administration.erasure.schemas import ErasedPerson
 from medmost.features.administration.keys import rotation
 from medmost.features.administration.keys.rotation import RotationAuthor
 from medmost.features.reconciliation.audit.compare import audit
@@ -324,17 +326,39 @@ async def test_leak_check_finds_a_body_encrypted_without_the_patient_key(
     assert traces_after_erasure(tmp_path, [anna]) == {"before": {ANNA}, "after": {ANNA}}
 
 
-@pytest.mark.parametrize(("first_name", "remaining"), [(None, 0), ("Близнец", 1)])
+@pytest.mark.parametrize(
+    ("changes", "remaining", "listed"),
+    [
+        ({}, 0, 0),
+        ({"last_name": "Замужняя"}, 0, 0),
+        ({"first_name": "Близнец"}, 1, 1),
+        ({"last_name": "Замужняя", "birth_date": "2001-01-01"}, 1, 1),
+        ({"last_name": "Замужняя", "snils": SNILS[BORIS]}, 1, 0),
+    ],
+)
 async def test_erasure_covers_other_policies_without_a_link(
-    tmp_path: Path, first_name, remaining: int
+    tmp_path: Path, changes: dict[str, str], remaining: int, listed: int
 ) -> None:
     async with memory_env(tmp_path) as env:
-        changes = {"first_name": first_name} if first_name else {}
         env.emias.put("policy", policy(Side.EMIAS, ANNA))
         env.emias.put("policy", policy(Side.EMIAS, ANNA, policy_number=RENUMBERED, **changes))
         await env.synchronize()
-        await erase(env, tmp_path / "act.txt")
+        erased = await erase(env, tmp_path / "act.txt")
         assert sum((await env.states("policy")).values()) == remaining
+        ids = await env.database.read(lambda tx: [id_ for (id_,) in tx.execute("SELECT id FROM pair")])
+        assert erased["remaining_cards"] == ids[:listed]
+
+
+async def test_erasure_names_a_held_policy_that_it_leaves(tmp_path: Path, capsys) -> None:
+    async with memory_env(tmp_path) as env:
+        env.emias.put("policy", policy(Side.EMIAS, ANNA))
+        env.emias.put("policy", policy(Side.EMIAS, ANNA, policy_number=BORIS))
+        env.emias.put("policy", policy(Side.EMIAS, BORIS))
+        await env.synchronize()
+        erased = ErasedPerson(**await erase(env, tmp_path / "act.txt"))
+    (card,) = erased.remaining_cards
+    show(erased)
+    assert f" {card}." in capsys.readouterr().out
 
 
 async def test_certificate_is_written_for_a_link_with_a_confirmed_policy(tmp_path: Path) -> None:

@@ -40,7 +40,9 @@ async def populate(town: Installation) -> None:
     signer = await _signer(town, town.sql(UNSIGNED)[-1])
     for role in ROLES:
         snils = signer if role == "doctor" else ""
-        await town.operate("user.add", name=role, role=role, password=PASSWORD, snils=snils)
+        await town.operate(
+            "user.add", name=role, role=role, password=PASSWORD, snils=snils, organization="all"
+        )
 
 
 async def _start_pilot(town: Installation) -> None:

@@ -154,6 +154,12 @@ async def browser_env(folder: Path, browser: MonitoredBrowser, *, seed: int) -> 
             await wait_for_webhooks(systems)
             for name, role in USERS.items():
                 await run_operation(
-                    systems, "user.add", name=name, role=role, password=PASSWORD, actor="test"
+                    systems,
+                    "user.add",
+                    name=name,
+                    role=role,
+                    password=PASSWORD,
+                    organization="all",
+                    actor="test",
                 )
             yield BrowserEnv(systems, service, browser, linked)

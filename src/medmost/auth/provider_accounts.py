@@ -1,13 +1,14 @@
 """Create the accounts of OpenID users, at their first sign-in or in advance.
 
 An account that is prepared in advance has a placeholder in place of the provider's subject. It is matched by
-the login name, which is not a secure identifier, so it may only restrict its user and never grants a role.
+the login name, which is not a secure identifier, so it never grants a role or all organizations.
 """
 
 from __future__ import annotations
 
 import re
 from collections.abc import Iterator
+from functools import partial
 from typing import Final
 
 from medmost.auth import store as accounts
@@ -21,10 +22,16 @@ _PLACEHOLDER_PREFIX: Final = "expected "
 
 def create(tx: Transaction, login: str, role: str, *, subject: str, by: str, at: float) -> UserAccount:
     """Create an account without a password, under the first free name that resembles `login`."""
-    candidates = (
-        UserAccount(name=name, role=role, password="", created_at=at, created_by=by, subject=subject)
-        for name in _candidate_names(login)
+    account = partial(
+        UserAccount,
+        role=role,
+        password="",
+        created_at=at,
+        created_by=by,
+        subject=subject,
+        organization=accounts.default_organization(role),
     )
+    candidates = (account(name=name) for name in _candidate_names(login))
     return next(candidate for candidate in candidates if accounts.add(tx, candidate))
 
 

@@ -194,7 +194,7 @@ class Auth:
             return None
         if account is not None:
             if account.role != provider_user.role:
-                accounts.set_role(tx, account.name, provider_user.role)
+                accounts.set_role(tx, account, provider_user.role)
                 self._write_journal(tx, "user.role", "openid", user=account.name, role=provider_user.role)
             return account.name
         name = provider_accounts.create(

@@ -2,10 +2,16 @@
 
 from __future__ import annotations
 
+from typing import Final
+
 import msgspec
 
+from medmost.auth.roles import Role
 from medmost.store.rows import insert, insert_once, select_rows
 from medmost.store.transaction import Transaction
+
+NO_ORGANIZATION: Final = "none"
+"""The organization of a clerk who has not been assigned one. No record has this OID."""
 
 
 class UserAccount(msgspec.Struct, frozen=True, kw_only=True):
@@ -46,6 +52,11 @@ class UserSession(msgspec.Struct, frozen=True, kw_only=True):
     proved_at: float | None = None
 
 
+def default_organization(role: str) -> str:
+    """Return the limit of a user who gets this role without an organization."""
+    return NO_ORGANIZATION if role == Role.CLERK else ""
+
+
 def add(tx: Transaction, account: UserAccount) -> bool:
     """Insert an account. Return False if the name already exists."""
     return insert_once(tx, "account", **msgspec.structs.asdict(account))
@@ -71,11 +82,11 @@ def set_password(tx: Transaction, name: str, password: str) -> bool:
     return updated
 
 
-def set_role(tx: Transaction, name: str, role: str, snils: bytes | None = None) -> bool:
-    """Change the role, effective from the next request. Return False if the account does not exist."""
-    return (
-        tx.execute("UPDATE account SET role = ?, snils = ? WHERE name = ?", (role, snils, name)).rowcount == 1
-    )
+def set_role(tx: Transaction, account: UserAccount, role: str, snils: bytes | None = None) -> None:
+    """Change the role, effective from the next request. An assigned OID stays, but `all` does not."""
+    tx.execute("UPDATE account SET role = ?, snils = ? WHERE name = ?", (role, snils, account.name))
+    if role != account.role and account.organization in ("", NO_ORGANIZATION):
+        set_organization(tx, account.name, default_organization(role))
 
 
 def set_organization(tx: Transaction, name: str, organization: str) -> None:

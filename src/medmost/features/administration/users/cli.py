@@ -9,8 +9,10 @@ from typing import Annotated
 import typer
 
 from medmost.auth.roles import Role
+from medmost.auth.store import NO_ORGANIZATION
 from medmost.features.administration.users.schemas import (
     ALL_ORGANIZATIONS,
+    MISSING_ORGANIZATION,
     UNKNOWN_ORGANIZATION,
     Account,
     AddUser,
@@ -112,6 +114,12 @@ def _save_user(config: Path | None, request: AddUser | SetRole, json: bool) -> N
     if request.organization.strip() not in ("", ALL_ORGANIZATIONS):
         message = _("The clinic limits only double entry. On other pages, the user sees all clinics.")
         err.print(localized(message))
+    if MISSING_ORGANIZATION in result:
+        message = _(
+            "The clerk sees no patients until you assign a clinic, or all: "
+            "medmost user role {name} clerk --organization OID"
+        )
+        err.print(localized(message.format(name=request.name)), style="yellow")
     if UNKNOWN_ORGANIZATION in result:
         message = _(
             "The user is saved, but no known clinic has this OID, so the user sees no bookings to enter. "
@@ -170,7 +178,9 @@ def print_users(rows: list[Account]) -> None:
                 _("awaits the first OpenID sign-in of {login}").format(login=user.expected_login)
             )
         role = f"{ROLE_LABELS[lang()].get(user.role, user.role)} ({user.role})"
-        if user.organization:
+        if user.organization == NO_ORGANIZATION:
+            role += ", " + localized(_("no clinic is assigned"))
+        elif user.organization:
             role += ", " + localized(_("double entry: {oid}").format(oid=user.organization))
         users_table.add_row(user.name, role, at(user.since), user.by, status)
     out.print(users_table)

@@ -8,6 +8,8 @@ from medmost.operations.base import Request, WriteOperation, operation
 from medmost.operations.rights import Right
 
 ALL_ORGANIZATIONS = "all"
+MISSING_ORGANIZATION = "organization"
+"""The key of a result that reports a clerk without a clinic."""
 UNKNOWN_ORGANIZATION = "unknown_organization"
 """The key under which a result reports that the saved clinic is unknown."""
 

@@ -13,6 +13,7 @@ from medmost.domain.errors import Fatal
 from medmost.domain.values import normalize, parse
 from medmost.features.administration.users.schemas import (
     ALL_ORGANIZATIONS,
+    MISSING_ORGANIZATION,
     UNKNOWN_ORGANIZATION,
     Account,
     AddUser,
@@ -35,7 +36,7 @@ async def add_user(app: App, request: AddUser) -> dict[str, str]:
     """Create an account. Raise `Fatal` for a duplicate or invalid name, unknown role or weak password."""
     name = request.name
     role = _parse_role(request.role)
-    organization = request.organization.strip()
+    organization = request.organization.strip() or accounts.default_organization(role)
     if not NAME.fullmatch(name):
         raise Fatal(
             "MM-USER-NAME",
@@ -115,24 +116,27 @@ async def set_role(app: App, request: SetRole) -> dict[str, str]:
             raise _unknown_user(request.name)
         if account.role != role:
             _require_local_account(tx, account.name)
-        accounts.set_role(tx, account.name, role, snils)
+        accounts.set_role(tx, account, role, snils)
         details = {"user": account.name, "role": role.value}
         if organization is not None:
             accounts.set_organization(tx, account.name, organization)
             details["organization"] = organization or ALL_ORGANIZATIONS
         _write_journal_entry(tx, app, "user.role", request.actor, **details)
-        return account
+        return accounts.by_name(tx, account.name) or account
 
     account = await app.database.write(write)
     login = provider_accounts.expected_login(account)
     result = {"changed": account.name, "role": role.value} | ({"expected_login": login} if login else {})
-    return result | await _clinic_warning(app, organization)
+    is_unassigned = account.organization == accounts.NO_ORGANIZATION
+    return result | await _clinic_warning(app, account.organization if is_unassigned else organization)
 
 
 async def _clinic_warning(app: App, oid: str | None) -> dict[str, str]:
-    """Report a clinic that no record names. It is still saved, because its records may arrive later."""
+    """Report a missing clinic, or an unknown one. That is still saved, because its records may follow."""
     if not oid:
         return {}
+    if oid == accounts.NO_ORGANIZATION:
+        return {MISSING_ORGANIZATION: oid}
 
     def is_known(tx: Transaction) -> bool:
         key = app.context.cipher.blind("key organization", oid)

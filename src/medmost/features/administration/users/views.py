@@ -11,6 +11,7 @@ from litestar.response import Redirect
 from medmost.auth.roles import Right, Role
 from medmost.domain.errors import Fatal, MedmostError
 from medmost.features.administration.users.schemas import (
+    MISSING_ORGANIZATION,
     UNKNOWN_ORGANIZATION,
     AddUser,
     DisableUser,
@@ -49,6 +50,7 @@ async def _render_page(
         roles=list(Role),
         clinics=await ports.run(ListClinicActivity()),
         has_unknown_clinic=request.query_params.get("clinic") == "unknown",
+        has_no_clinic=request.query_params.get("clinic") == "none",
         error=error,
         entered=entered,
     )
@@ -83,4 +85,5 @@ async def user_action(request: WebRequest, ports: Ports) -> Response[str] | Redi
         return await _render_page(request, ports, error, entered)
     confirmation = "user_prepared" if "expected_login" in result else "user"
     warning = "&clinic=unknown" if UNKNOWN_ORGANIZATION in result else ""
+    warning += "&clinic=none" if MISSING_ORGANIZATION in result else ""
     return Redirect(f"/users?said={confirmation}{warning}", status_code=303)

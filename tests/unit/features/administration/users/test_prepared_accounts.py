@@ -50,10 +50,10 @@ async def test_clinic_applies_to_the_named_user_from_the_first_sign_in(env: Cons
     ):
         await prepare(env, entered, organization=f"{CLINIC}0")
         assert (await prepare(env, entered))["expected_login"] == entered.lower()
-        assert await sign_in(env, f"other {login}", other) == ("clerk", "")
+        assert await sign_in(env, f"other {login}", other) == ("clerk", "none")
         assert await sign_in(env, login, login) == ("clerk", CLINIC)
         assert await sign_in(env, login, "renamed") == ("clerk", CLINIC)
-        assert await sign_in(env, f"namesake {login}", login) == ("clerk", "")
+        assert await sign_in(env, f"namesake {login}", login) == ("clerk", "none")
     assert not any(user["expected_login"] for user in (await env.operate("user.list"))[1])
 
 
@@ -98,3 +98,11 @@ def test_command_explains_the_limit_on_stderr(
     assert json.loads(printed.out)["changed"] == "nina"
     assert "limits only double entry" in printed.err
     assert "when nina first signs in" in printed.err
+
+
+async def test_user_whom_the_provider_makes_a_clerk_has_no_clinic(env: ConsoleEnv) -> None:
+    identity = ProviderUser(subject="1", name="nina", role="viewer", proved_at=None, has_code=False)
+    await env.console.state.auth.sign_in_with_provider(identity)
+    assert await sign_in(env, "1", "nina") == ("clerk", "none")
+    await prepare(env, "nina", organization="all")
+    assert await sign_in(env, "1", "nina") == ("clerk", "")

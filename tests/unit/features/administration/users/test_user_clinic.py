@@ -19,12 +19,14 @@ async def test_change_applies_to_an_open_session(tmp_path: Path, through: str) -
         auth = env.console.state.ports.auth
         token = await auth.sign_in("viewer", PASSWORD)
         for entered, expected in [
+            ("", "none"),
             (CLINIC, CLINIC),
             ("", CLINIC),
             (" ", CLINIC),
             ("ГП 2", CLINIC),
             (f" {OTHER_CLINIC} ", OTHER_CLINIC),
             ("all", ""),
+            ("", ""),
         ]:
             change = {"role": "clerk", "organization": entered}
             if through == "api":
@@ -36,7 +38,7 @@ async def test_change_applies_to_an_open_session(tmp_path: Path, through: str) -
             assert (await auth.authenticate(token)).organization == expected
 
 
-@pytest.mark.parametrize(("entered", "expected"), [(f" {CLINIC} ", CLINIC), ("all", "")])
+@pytest.mark.parametrize(("entered", "expected"), [(f" {CLINIC} ", CLINIC), ("all", ""), ("", "none")])
 async def test_new_user_gets_the_clinic(tmp_path: Path, entered: str, expected: str) -> None:
     async with console_env(tmp_path) as env:
         await env.operate(
@@ -44,3 +46,13 @@ async def test_new_user_gets_the_clinic(tmp_path: Path, entered: str, expected: 
         )
         _, users = await env.operate("user.list")
         assert [user["organization"] for user in users if user["name"] == "new"] == [expected]
+
+
+async def test_clerk_without_a_clinic_is_reported_and_another_role_is_not_limited(tmp_path: Path) -> None:
+    async with console_env(tmp_path) as env:
+        _, result = await env.operate("user.role", name="operator", role="clerk", actor="admin")
+        assert result["organization"] == "none"
+        async with env.browser("operator") as clerk:
+            assert b"no clinic is assigned to you" in (await clerk.request("GET", "/entries?lang=en"))[1]
+        await env.operate("user.role", name="operator", role="operator", actor="admin")
+        assert {user["organization"] for user in (await env.operate("user.list"))[1]} == {""}

@@ -19,6 +19,7 @@ from medmost.systems.fhir.bundles import member
 from medmost.systems.fhir.client import PER_REQUEST, FhirClient
 from medmost.systems.fhir.datatypes import descendants, instant
 from medmost.systems.fhir.graph import Target, parse_reference
+from medmost.systems.fhir.normalize.directory import is_set_aside
 from medmost.systems.fhir.read_log import LoggedSlot, ReadLog
 from medmost.systems.fhir.removed_slots import DOCTOR_TYPES, RemovedSlots
 from medmost.translation import gettext as _
@@ -110,7 +111,8 @@ class Slots:
         occupied = {target.id for target in self._targets(appointment.get("slot"), "Slot")}
         busy = [slot for slot in usable if slot.get("status") == "busy"]
         own = [slot for slot in busy if _mark(slot, RESERVATION) == owner or slot["id"] in occupied]
-        available = own + [slot for slot in usable if slot.get("status") == "free"]
+        free = [slot for slot in usable if slot.get("status") == "free"]
+        available = own + [slot for slot in free if slot["id"] in occupied or not is_set_aside(slot)]
         if fitting := [slot for slot in available if _fits(appointment, slot)]:
             is_rival = partial(_is_rival, appointment=appointment, owner=owner)
             if await removed.is_occupied(fitting[0], appointment, is_rival):

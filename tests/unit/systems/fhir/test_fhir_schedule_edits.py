@@ -18,7 +18,7 @@ from medmost.systems.fhir.removed_slots import LATEST_SCHEDULES
 from medmost.systems.http.repeats import without_repeats
 from medmost.systems.http.transport import HttpResponse, NoResponse
 from support.memory.app import MemoryEnv
-from support.memory.fhir_clinic import BOOKING, MAPPINGS, FhirClinic, ref
+from support.memory.fhir_clinic import BOOKING, MAPPINGS, FhirClinic, coded, ref
 from support.memory.fhir_offices import (
     DOCTORS,
     at,
@@ -72,6 +72,23 @@ async def test_new_ids_take_over_the_copies_without_a_safety_stop(tmp_path: Path
         assert await app.database.read(safety_stops.active) == []
         assert (await app.states("slot"), await app.states("schedule")) == ({"level": 60}, {"level": 3})
         assert (sorted(shown_slots(app)), len(clinic.sent)) == (["Занято"] + ["Свободно"] * 59, 1)
+
+
+@pytest.mark.parametrize("code", ["WALKIN", "EMERGENCY"])
+async def test_slot_that_is_set_aside_is_closed_only_for_citizens(tmp_path: Path, code: str) -> None:
+    routine = slot_of(1, "09:00") | {"appointmentType": coded("ROUTINE")}
+    clinic = FhirClinic(*offices(), routine, slot_of(1, "09:15") | {"appointmentType": coded(code)})
+    async with clinic.synchronized(tmp_path) as app:
+        assert sorted(shown_slots(app)) == ["Закрыто", "Свободно"]
+        await assert_taken(clinic, "09:15")
+
+
+async def test_cancellation_frees_a_walk_in_slot_that_staff_have_booked() -> None:
+    *slots, booked = visit(DOCTOR)
+    clinic = FhirClinic(*offices(), *(slot | {"appointmentType": coded("WALKIN")} for slot in slots), booked)
+    await clinic.update("visit", booked["id"], status="cancelled")
+    stored, _ = await clinic.system._client.read("Slot", slots[0]["id"], clinic.system._end())
+    assert stored["status"] == "free"
 
 
 async def test_slot_without_a_copy_is_replaced_twice(tmp_path: Path) -> None:

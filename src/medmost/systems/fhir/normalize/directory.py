@@ -29,6 +29,7 @@ from medmost.systems.fhir.normalize.visit_actors import set_doctor_and_place
 from medmost.systems.fhir.terminology import SNOMED, system_name
 
 _ADDRESS_USES = {"work": 0, "": 0, "temp": 1, "billing": 2}
+_SET_ASIDE = ("WALKIN", "EMERGENCY")  # in HL7 table 0276
 _UNCONFIRMED = ("proposed", "pending", "waitlist")
 
 
@@ -79,11 +80,19 @@ def _apply_closures(doc: Doc, actors: list[Doc], graph: Graph) -> None:
         actors[:] = sorted(actors, key=lambda actor: is_closed(resolve(actor), resolve, graph.today))
 
 
+def is_set_aside(slot: Doc) -> bool:
+    """Return whether a Slot is for walk-in or emergency patients, so that citizens cannot book it."""
+    codings = elements(element(slot, "appointmentType"), "coding")
+    return any(string(coding, "code") in _SET_ASIDE for coding in codings)
+
+
 def slot(record: Normalized, _graph: Graph) -> None:
     doc = record.doc
     record.withdrawn = doc.get("status") == "entered-in-error"
     if doc.get("status") == "busy-tentative":
         doc["status"] = "busy"
+    elif doc.get("status") == "free" and is_set_aside(doc):
+        doc["status"] = "busy-unavailable"
     trim_fractions(doc, "start", "end")
 
 

@@ -105,6 +105,7 @@ def kind_folders(folder: Path, systems: Mapping[Side, SystemFile]) -> KindFolder
             if system.record != shipped(side.value).record
         },
         read_only=tuple(side for side, system in systems.items() if system.read_only),
+        time_zone=systems[Side.EMIAS].time_zone if Side.EMIAS in systems else None,
         by_kind={
             kind: kind_folders(folder, {side: _only(other, kind) for side, other in systems.items()})
             for system in systems.values()

@@ -16,6 +16,7 @@ _DEDICATED_MESSAGES: Final = {
     "a supported status": "status",
     "a supported attachment": "attachment",
     "one patient": "group",
+    "Moscow time or UTC": "zone",
     "a readable item": "item",
     "a supported value": "value",
 }
@@ -43,6 +44,7 @@ FIELD_ERROR_LABELS: Final = Choices(
         "unknown_code": Label("unknown code"),
         "unknown_parent": Label("refers to a record that the other system does not have"),
         "unmapped": Label("the field is not mapped"),
+        "zone": Label("the time zone is not Moscow's"),
     }
 )
 

@@ -41,6 +41,7 @@ from medmost.mapping.language import Constant, FieldRule, KindRule, Place, RowFi
 from medmost.mapping.lists import LastRowField, ListPlan, append_rows, read_list, replace_list
 from medmost.mapping.remarks import Remarks
 from medmost.mapping.restrictions import with_restrictions
+from medmost.mapping.time_zones import with_zone_check
 from medmost.mapping.value_errors import BadValue, missing, no_record
 from medmost.translation import Message
 from medmost.translation import gettext as _
@@ -106,6 +107,8 @@ class KindMapping:
     def _holding(self, compiled: Reader, rule: KindRule, side: Side) -> Reader:
         """Return a reader that reports a placeholder, or a document that causes an exception, as invalid."""
         read = fail_closed(with_gaps(compiled, rule, side), rule, side)
+        if side is Side.EMIAS:
+            read = with_zone_check(read, rule, self.kind)
         if self.kind.rejected_move_field is not None:
             read = _without_notes(read, self.kind.rejected_move_field)
 

@@ -190,6 +190,7 @@ class KindRule(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=
     review: dict[Side, Review] = {}
     standard_sentences: tuple[NonEmptyString, ...] = ()  # they mention HIV, but withhold no result
     unknown: Literal["keep"] = "keep"  # unmapped fields are preserved; there is no other option
+    time_zone: Literal["Europe/Moscow"] | None = None  # copied from the clinic's system file
     constants: tuple[Constant, ...] = ()
     # side -> path of a part ("." for the top level); any other member in such a part holds the record
     clinical_parts: dict[Side, dict[NonEmptyString, ClinicalPart]] | None = None

@@ -21,6 +21,7 @@ from medmost.mapping.example_times import with_canonical_times
 from medmost.mapping.language import KindRule, load_rules
 from medmost.mapping.later_fields import is_later_field
 from medmost.mapping.restrictions import withholding_services
+from medmost.mapping.time_zones import ZONED_KINDS
 from medmost.translation import gettext as _
 
 BUILTIN_DIR = Path(__file__).parent / "kinds"
@@ -35,6 +36,7 @@ class KindFolders(msgspec.Struct, frozen=True, kw_only=True):
     # The metadata paths of each system that replaces a built-in one.
     metadata_paths: dict[Side, frozenset[str]] = {}
     read_only: tuple[Side, ...] = ()  # the systems that accept no writes
+    time_zone: str | None = None  # the clinic's, if its system file confirms it
     by_kind: dict[str, KindFolders] = {}  # the same, for kinds that have their own settings in a system
 
 
@@ -86,7 +88,7 @@ def try_mappings(overlay: Path | KindFolders | None = None) -> tuple[dict[str, K
     # A built-in file compiles to the same mapping unless the systems or the crosswalk tables differ.
     reusable = (
         folders.supported is None
-        and not (folders.metadata_paths or folders.read_only or folders.by_kind)
+        and not (folders.metadata_paths or folders.read_only or folders.time_zone or folders.by_kind)
         and all(table.file.parent == crosswalk.BUILTIN_DIR for table in tables.values())
     )
     for name in names:
@@ -129,6 +131,8 @@ def _load(
     if (supported := folders.supported) is not None:  # do not wait for a parent kind that is not synchronized
         parents = {field: parent for field, parent in rule.parents.items() if parent in supported}
         rule = msgspec.structs.replace(rule, parents=parents)
+    if folders.time_zone and rule.kind in ZONED_KINDS:
+        rule = msgspec.structs.replace(rule, time_zone=folders.time_zone)
     mapping = KindChecker(with_codes(rule, source, tables), source, kinds, folders.metadata_paths).check()
     for side in folders.read_only:
         if mapping.rule.source is None:

@@ -118,6 +118,7 @@ _ADDITIONS = frozenset(
         "remarks",
         "remarks_in",
         "required_unless",
+        "time_zone",
     }
 )
 """Keywords that can be added without approval. Records that are in sync are not remapped for them."""

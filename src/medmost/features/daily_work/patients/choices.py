@@ -7,7 +7,12 @@ from typing import Final
 from msgspec.structs import replace
 
 from medmost.features.daily_work.patients.schemas import Explanation
-from medmost.features.daily_work.tasks.causes import CAUSES, GROUP_VISIT_ADVICE
+from medmost.features.daily_work.tasks.causes import (
+    CAUSES,
+    GROUP_VISIT_ADVICE,
+    OTHER_ZONE_ADVICE,
+    OTHER_ZONE_TITLE,
+)
 from medmost.i18n.labels import Choices, Label
 
 _CONSENT: Final = Label(
@@ -23,6 +28,7 @@ _EXPLANATIONS: Final = {
     **{name: (cause.label, cause.advice) for name, cause in CAUSES.items()},
     "invalid": (CAUSES["invalid"].label, _CORRECTION),
     "group_visit": (Label("a group appointment"), GROUP_VISIT_ADVICE),
+    "other_zone": (OTHER_ZONE_TITLE, OTHER_ZONE_ADVICE),
     "refused": (CAUSES["refused"].label, _CORRECTION),
     "conflict": (CAUSES["conflict"].label, Label("An operator decides on the record's page.")),
     "never_linked": (Label("the policy has never been linked"), _CONSENT),
@@ -105,6 +111,7 @@ def page_of(code: str) -> str:
         "suspended": "/tasks?cause=link",
         "failing_correction": "/tasks?cause=outdated",
         "unsigned": "/documents",
+        "other_zone": "/tasks?cause=invalid",
         "paused": "/stages",
         "waiting": "/stages",
     }

@@ -16,7 +16,7 @@ from medmost.features.daily_work.patients.choices import explanation, restricted
 from medmost.features.daily_work.patients.schemas import Explanation, PatientRecord
 from medmost.features.daily_work.status.schemas import Status
 from medmost.features.daily_work.tasks import snapshot
-from medmost.features.daily_work.tasks.causes import is_group_visit
+from medmost.features.daily_work.tasks.causes import is_group_visit, is_other_zone
 from medmost.features.daily_work.tasks.grouping import ids_of_held
 from medmost.features.records.pairs.error_texts import declined_text
 from medmost.features.records.pairs.service import pair_line
@@ -96,6 +96,8 @@ def explain_causes(
         own = described.get(row.pair.id)
         reasons = visibility_of(work, row).reasons
         if hold := held.get(row.pair.id):
+            if is_other_zone(hold.detail):
+                return explanation("other_zone", hold.since)
             return explanation("group_visit" if is_group_visit(hold.detail) else hold.cause, hold.since)
         if reasons & {Reason.NO_CONSENT, Reason.LINK_SUSPENDED}:
             return obstacle or explanation(

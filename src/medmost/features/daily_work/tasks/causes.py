@@ -419,6 +419,12 @@ PARTY_LABELS: Final = Choices(
 GROUP_VISIT_ADVICE: Final = Label(
     "The record is correct, but medmost cannot show a group appointment. The clinic informs the participants."
 )
+OTHER_ZONE_TITLE: Final = Label("visits or slots are in another time zone")
+OTHER_ZONE_ADVICE: Final = Label(
+    "Citizens see Moscow time without a zone. If all clinics of this system are in Moscow's zone, add "
+    "“time_zone: Europe/Moscow” to its system file and restart medmost. The records are then sent. Clinics "
+    "in other zones are not supported and must not add this line, or their patients will see the wrong hour."
+)
 SHARED_NUMBER_ADVICE: Final = Label(
     "Two cards have had the same policy number. A likely cause is a newborn who is registered with the "
     "mother's policy. Have the clinic enter each person's own number, or merge the cards if they describe "
@@ -438,6 +444,8 @@ def advice_for(task: Task, lang: Lang) -> list[str]:
     """Return the advice for a task's causes."""
     if is_group_visit(task.detail):
         return [GROUP_VISIT_ADVICE.text(lang)]
+    if is_other_zone(task.detail):
+        return [OTHER_ZONE_ADVICE.text(lang)]
     if is_shared_number(task.cause, task.kind):
         return [SHARED_NUMBER_ADVICE.text(lang)]
     advice = list(dict.fromkeys(CAUSE_ADVICE[lang][cause] for cause in task.causes))
@@ -456,6 +464,11 @@ def is_shared_number(cause: str, kind: str) -> bool:
 def is_group_visit(detail: str) -> bool:
     """Return whether the detail of a cause names this limit of medmost, which no correction can remove."""
     return detail.endswith(" group")
+
+
+def is_other_zone(detail: str) -> bool:
+    """Return whether the detail of a cause names a start outside Moscow's time zone."""
+    return detail.endswith(" zone")
 
 
 def is_for(role: Role, parties: Iterable[str]) -> bool:

@@ -25,6 +25,7 @@ from medmost.features.daily_work.tasks.causes import (
     Party,
     is_for,
     is_group_visit,
+    is_other_zone,
 )
 from medmost.features.daily_work.tasks.schemas import CauseCount, Task, TaskCounts
 from medmost.features.daily_work.tasks.store import Group, Problem, Selection
@@ -40,8 +41,10 @@ MAX_COUNTED_RECORDS: Final = 1000
 """The number of a task's records whose citizens are counted. Each of them costs a lookup."""
 IDENTITY_REVIEW: Final = Problem("identity", POLICY, "review")
 """The key of the task in which an operator confirms an identity, and a consent officer then the link."""
+OTHER_ZONE: Final = Problem("invalid", "", "zone")
+"""The key of the task for all visits and slots outside Moscow's time zone."""
 
-_MAPPING_ERRORS: Final = ("unknown_code", "unmapped", "failed")
+_MAPPING_ERRORS: Final = ("unknown_code", "unmapped", "failed", "zone")
 _IDENTITY_STEPS: Final = {
     Problem("quarantined", POLICY, ""),
     Problem("identity", POLICY, ""),
@@ -187,6 +190,8 @@ def _key(group: Group, party: Party) -> Problem:
         return Problem(party.value, "", group.clinic if party is Party.CLINIC else "")
     if group.problem in _IDENTITY_STEPS:
         return IDENTITY_REVIEW
+    if is_other_zone(group.problem.detail):
+        return OTHER_ZONE
     if cause := _ACROSS_KINDS.get(group.problem.cause):
         return Problem(cause, "", "")
     return group.problem
@@ -194,6 +199,8 @@ def _key(group: Group, party: Party) -> Problem:
 
 def letter_side(problem: Problem) -> Side | None:
     """Return the system whose staff can act on a problem, or None if a letter is of no use."""
+    if is_other_zone(problem.detail):
+        return None
     party = _party(problem, is_widespread=False)
     if party is Party.PORTAL or (party is Party.SHIFT_LEAD and problem.detail.startswith(Side.GOSUSLUGI)):
         return Side.GOSUSLUGI
@@ -215,7 +222,7 @@ def summarize(task: TaskGroups) -> Task:
         part_of=task_id(task.key) if any(task.part) else "",
         cause=first.cause,
         kind=first.kind if all(group.problem.kind == first.kind for group in groups) else "",
-        detail=first.detail if len(task.problems) == 1 else "",
+        detail=first.detail if len(task.problems) == 1 or task.key == OTHER_ZONE else "",
         severity=CRITICAL if exposed else min(severities, key=SEVERITIES.index),
         count=sum(group.size for group in groups),
         exposed=exposed,

@@ -9,8 +9,14 @@ from medmost.app import App
 from medmost.domain.consent import Suspension
 from medmost.domain.record import Side
 from medmost.features.common.service import field_title, kind_title
-from medmost.features.daily_work.tasks.causes import CAUSES, LOSS_LABELS, PARTY_LABELS, Party
-from medmost.features.daily_work.tasks.grouping import IDENTITY_REVIEW, TaskGroups
+from medmost.features.daily_work.tasks.causes import (
+    CAUSES,
+    LOSS_LABELS,
+    OTHER_ZONE_TITLE,
+    PARTY_LABELS,
+    Party,
+)
+from medmost.features.daily_work.tasks.grouping import IDENTITY_REVIEW, OTHER_ZONE, TaskGroups
 from medmost.features.daily_work.tasks.store import Problem
 from medmost.i18n.field_errors import invalid_reason
 from medmost.i18n.labels import Label
@@ -79,6 +85,8 @@ def _distinctions(app: App, key: Problem, others: Iterable[Problem], lang: Lang)
 def _problem_title(app: App, problem: Problem, lang: Lang) -> str:
     if problem.cause == "went_back":
         return _detail(app, problem, lang)
+    if problem == OTHER_ZONE:
+        return OTHER_ZONE_TITLE.text(lang)
     label = CAUSES[problem.cause].label.text(lang)
     if problem.cause == "invalid" and problem.detail:
         field, reason = _invalid_field(app, problem, lang)

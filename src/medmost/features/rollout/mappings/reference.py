@@ -109,6 +109,7 @@ MEANINGS: dict[tuple[str, str], Message] = {
         "The clinically significant parts of a record, by system: `{emias: {.: {ignore: "
         "[ehrId]}, observations: {}}}`, where `.` is the top level"
     ),
+    ("KindRule", "time_zone"): _("Copied from the system file"),
     ("KindRule", "constants"): _("The constant values in each record and row that medmost creates"),
     ("KindRule", "sample"): _("A fictional record in each system's format"),
     ("ClinicalPart", "ignore"): _(

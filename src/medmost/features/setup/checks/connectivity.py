@@ -22,7 +22,6 @@ from medmost.domain.record import BOTH, Doc, Side
 from medmost.features.rollout.mappings.coverage import absence_warning, coverage_of
 from medmost.features.setup.checks.findings import CheckReport, FindingsBuilder
 from medmost.features.setup.checks.schemas import Severity
-from medmost.features.setup.checks.time_zones import check_time_zones
 from medmost.mapping.compiler import KindMapping
 from medmost.mapping.preview import REASONS
 from medmost.systems.adapter.system import DeclarativeSystem
@@ -284,7 +283,6 @@ async def _check_sample(findings: FindingsBuilder, system: System, mapping: Kind
     by_name = {f"{field}: {reason}": count for (field, reason), count in errors.items()}
     findings.add("SAMPLE", severity, message, kind=kind.name, fields=by_name)
     _check_coverage(findings, mapping, records if kind.is_remote(system.side) else [])
-    check_time_zones(findings, mapping, records)
     return len(records)
 
 

@@ -476,6 +476,7 @@ class SystemFile(FileSection, frozen=True):
     tombstones: Tombstones | None = None
     webhooks: Webhooks | None = None
     environment: Literal["shown", "not shown"] = "shown"  # whether the system reports its environment
+    time_zone: Literal["Europe/Moscow"] | None = None  # confirms the clinic's zone, whatever its offsets are
     wrapped: dict[Literal["request"], Literal["orders"]] = msgspec.field(
         default_factory=lambda: {"request": "orders"}
     )
@@ -536,6 +537,7 @@ class ClassFile(FileSection, frozen=True):
     record: Record = Record(id="id", version=Version(at="version"), changed=Changed(at="changed"))
     collections: dict[str, NonEmptyString] | None = None
     environment: Literal["shown", "not shown"] = "shown"
+    time_zone: Literal["Europe/Moscow"] | None = None
 
     def described(self) -> SystemFile:
         """Return an equivalent `SystemFile` for the rest of medmost. Its URLs are never called."""
@@ -547,6 +549,7 @@ class ClassFile(FileSection, frozen=True):
             record=self.record,
             collections=self.collections,
             environment=self.environment,
+            time_zone=self.time_zone,
             login=Login(by="none"),
             records="/{collection}",
             list=ListRequest(ask={}, items=ROOT_PATH, pages=Pages(by="border")),

@@ -1,0 +1,90 @@
+"""A visit or slot outside Moscow's time zone is held until the system file confirms the clinic's zone."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from types import SimpleNamespace
+from typing import Any
+
+import pytest
+
+from medmost.config.system_files import kind_folders, systems_of
+from medmost.domain.record import Side
+from medmost.features.daily_work.tasks import grouping
+from medmost.features.daily_work.tasks.causes import advice_for
+from medmost.features.daily_work.tasks.titles import title
+from medmost.mapping.load import load_mappings
+from medmost.store.controls import drift, safety_stops
+from medmost.sync.remapping.mapping_versions import check_mapping_versions
+from support.config_files import load_with
+from support.memory.app import mappings, memory_env
+from support.memory.erasure import ANNA, policy
+from support.memory.fhir_clinic import FhirClinic, appointment, directory, slot
+
+
+def record(kind: str, start: str = "", **fields: Any) -> dict[str, Any]:
+    examples = {rule.name: rule.example for rule in mappings()[kind].rule.fields}
+    doc = mappings()[kind].write(Side.EMIAS, examples | fields, None)
+    return doc | {"startTime": start, "endTime": start} if start else doc
+
+
+@pytest.mark.parametrize(
+    ("kind", "start", "status", "is_held"),
+    [
+        ("visit", "2026-11-23T09:00:00+03:00", "booked", False),
+        ("visit", "2026-11-23T06:00:00Z", "booked", False),
+        ("visit", "2026-11-23T06:00:00+00:00", "booked", False),
+        ("visit", "2026-11-23T09:00:00", "booked", False),
+        ("visit", "2012-12-01T09:00:00+04:00", "fulfilled", False),
+        ("visit", "2012-12-01T09:00:00+03:00", "fulfilled", True),
+        ("visit", "2026-11-23T09:00:00+04:00", "booked", True),
+        ("visit", "2026-11-23T09:00:00+0500", "booked", True),
+        ("visit", "2026-11-23T09:00:00+05:00", "cancelled", False),
+        ("slot", "2026-11-23T09:00:00+05:00", "free", True),
+        ("slot", "2026-11-23T09:00:00+05:00", "closed", False),
+    ],
+)
+def test_only_offsets_of_other_zones_are_held(kind: str, start: str, status: str, is_held: bool) -> None:
+    reading = mappings()[kind].read(Side.EMIAS, record(kind, start, status=status))
+    assert [problem.field for problem in reading.problems] == ["starts_at"] * is_held
+
+
+async def test_fhir_server_is_checked_too() -> None:
+    times = {"start": "2036-11-23T09:00:00+05:00", "end": "2036-11-23T09:15:00+05:00"}
+    resources = {"slot": slot(**times), "visit": appointment(**times)}
+    clinic = FhirClinic(*directory(), *resources.values())
+    for kind, resource in resources.items():
+        assert "starts_at" in await clinic.held_for(kind, resource["id"])
+
+
+async def test_held_records_share_a_task_whose_line_releases_them(tmp_path: Path) -> None:
+    async with memory_env(tmp_path) as env:
+        await check_mapping_versions(env.context, env.database)
+        env.emias.put("organization", record("organization", oid=record("visit")["lpuOid"], parent_oid=None))
+        env.emias.put("schedule", record("schedule", from_date=None, to_date=None))
+        env.emias.put("policy", policy(Side.EMIAS, ANNA))
+        await env.synchronize()
+        await env.link(ANNA)
+        for kind in ("slot", "visit"):
+            for hour in range(10, 18):
+                env.emias.put(kind, record(kind, f"2036-11-23T{hour}:00:00+05:00"))
+        await env.synchronize()
+        assert env.gosuslugi.refs("slot") == env.gosuslugi.refs("visit") == []
+        assert await env.database.read(drift.active) == []
+        (task,) = await env.database.read(lambda tx: grouping.current(tx, None, env.context.clock.now()))
+        app: Any = SimpleNamespace(context=env.context)
+        assert "time zone" in title(app, task, {}, "en", others=(), held_clinics=())
+        summary = grouping.summarize(task)
+        assert (summary.count, summary.parties) == (16, ["shift_lead"])
+
+    line = "time_zone: Europe/Moscow"
+    assert line in advice_for(summary, "en")[0]
+    folder = tmp_path / "config"
+    (folder / "systems").mkdir(parents=True)
+    (folder / "systems" / "emias.yaml").write_text(f"extends: emias\n{line}\n")
+    confirmed = load_mappings(kind_folders(folder, systems_of(load_with(folder))))
+    async with memory_env(tmp_path, systems=env.systems, compiled=confirmed) as env:
+        await check_mapping_versions(env.context, env.database)
+        await env.synchronize()
+        assert await env.database.read(safety_stops.active) == []
+        assert (await env.states("slot"), await env.states("visit")) == ({"level": 8}, {"level": 8})

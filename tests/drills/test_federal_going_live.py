@@ -33,6 +33,7 @@ url = "{portal}/emdr"
 client_entity_id = "5d1a6f0e-1111-4222-8333-444455556666"
 reply_to = "{console}/remd"
 doctor_command = ["{python}", "-m", "medmost_stand.doctor"]
+defaults_confirmed = true
 """
 BLOOD_COUNT = [  # the code, name, value, unit and range, as a laboratory spells them
     ("1017128", "Гемоглобин", 109, "г/л", 120, 160),

@@ -110,6 +110,10 @@ class WaitReason(DescribedEnum):
         "final",
         _("the record is preliminary or canceled, and a document requires a final record"),
     )
+    DEFAULTS = (
+        "defaults",
+        _("the document's assumed values must be confirmed with gosuslugi.remd.defaults_confirmed"),
+    )
     REGISTRY = (
         "registry",
         _(
@@ -137,6 +141,7 @@ REQUESTED_WAIT_REASONS: Final = ("MM-SYS-LIMIT", "MM-SYS-WAIT", WaitReason.ACCEP
 DOCUMENT_WAIT_REASONS: Final = (
     WaitReason.SIGNATURE,
     WaitReason.FINAL,
+    WaitReason.DEFAULTS,
     WaitReason.REGISTRY,
     WaitReason.ORGANIZATION,
 )

@@ -83,11 +83,14 @@ def send_documents(
     emias: HandsOverDocuments | None = None,
     editions: Mapping[str, Sequence[str]] = NEWEST,
     own_codes: OwnCodes | None = None,
+    defaults_confirmed: bool = True,
 ) -> None:
     """Route the writes of an environment that was created with `CHANNELS` to the channel of documents."""
     own = folder / "documents"
     templates = load_editions(own) if own.is_dir() else EDITIONS
-    drafts = DraftBuilder(env.context, templates, editions, own_codes=own_codes)
+    drafts = DraftBuilder(
+        env.context, templates, editions, own_codes=own_codes, defaults_confirmed=defaults_confirmed
+    )
     DRAFTS[env.engine] = drafts
     signer = make_signer("ecdsa", *map(str, ecdsa_files(folder)))
     registration = (

@@ -62,6 +62,7 @@ _BY_PAIR_STATE: Final = {
 _BY_WAIT_REASON: Final[dict[str, str]] = {
     WaitReason.SIGNATURE: "signature",
     WaitReason.FINAL: "not_final",
+    WaitReason.DEFAULTS: "waiting",
     WaitReason.REGISTRY: "registry",
     WaitReason.ORGANIZATION: "registry",
     WaitReason.CONSENT: "uncovered",

@@ -126,6 +126,8 @@ def _delivery_cause(
     is_failing = delivery.side in row.pair.failures and status.systems[delivery.side].reachable
     if delivery.is_failed:
         code = "dead"
+    elif delivery.reason == WaitReason.DEFAULTS:
+        code = "defaults"
     elif code == "coming" and delivery.reason.startswith((WaitReason.PARENT, WaitReason.PREVIOUS_HOLDER)):
         code = "parent"
     elif code == "uncovered" and delivery.reason == WaitReason.PAPER_CONSENT:

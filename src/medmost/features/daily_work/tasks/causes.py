@@ -346,6 +346,17 @@ CAUSES: Final = {
         hides=False,
         request=Label("Ask the patient which policy is in force, and correct the card."),
     ),
+    "defaults": Cause(
+        Label("documents await the confirmation of assumed values"),
+        "",
+        Label(
+            "These documents would state values that the records lack: a first visit, outpatient care or "
+            "payment by OMS. If they are correct, add “defaults_confirmed = true” under [gosuslugi.remd] in "
+            "systems.toml. Otherwise, copy assumed.xml to documents/ and edit it. Then restart medmost."
+        ),
+        Party.SHIFT_LEAD,
+        SERIOUS,
+    ),
     "unsigned": Cause(
         Label("awaiting the doctor's signature"),
         "",

@@ -58,6 +58,7 @@ _ACROSS_KINDS: Final = {
     "dead": "dead",
     "foreign": "foreign",
     "paper_recipients": "paper_recipients",
+    "defaults": "defaults",
 }
 _WITH_SEVERAL_CAUSES: Final = (Party.CLINIC, Party.PORTAL, "report")
 _ORDER: Final = {cause: position for position, cause in enumerate(CAUSES)}

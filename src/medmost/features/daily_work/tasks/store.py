@@ -11,6 +11,7 @@ from typing import Any, Final, NamedTuple
 
 from medmost.domain.insurance import DIFFERENCES
 from medmost.domain.record import Side
+from medmost.domain.wait_reasons import WaitReason
 from medmost.features.daily_work.tasks.causes import CAUSES, CRITICAL, SEVERITIES
 from medmost.store.channels.documents import OVERDUE_AFTER_SECONDS
 from medmost.store.controls.task_items import ACCEPTED
@@ -67,6 +68,7 @@ _SOURCES: Final = {
         "told_at",
         kind="'policy'",
     ),
+    "defaults": _Source(f"delivery WHERE reason = '{WaitReason.DEFAULTS}'", "first_at"),
     "unsigned": _Source("document WHERE state = 'unsigned'", f"made_at + {OVERDUE_AFTER_SECONDS}"),
     # A user may be limited to one clinic's double entry, so these tasks list no records.
     "entry": _Source(

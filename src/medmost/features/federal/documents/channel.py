@@ -112,10 +112,10 @@ class RemdChannel:
             return await self._write_from_emias(self._emias, write)
         self._check_certificate()
         document = await self._document_for(write)
-        if document is None and write.ref is not None:
+        if document is WaitReason.FINAL and write.ref is not None:
             raise cannot_cancel_error()
-        if document is None:
-            return Unready(WaitReason.FINAL)
+        if isinstance(document, WaitReason):
+            return Unready(document)
         if document.contents.by_doctor is None:
             signed = await self._sign_with_command(document)
             if isinstance(signed, Unready):
@@ -123,7 +123,7 @@ class RemdChannel:
             document = signed
         return await self._countersign_and_submit(document, write)
 
-    async def _document_for(self, write: Write) -> StoredDocument | None:
+    async def _document_for(self, write: Write) -> StoredDocument | WaitReason:
         """Create or load the document of a write, and report an error in its template."""
         create = partial(
             signing_queue.get_or_create_document, context=self._context, drafts=self._drafts, write=write

@@ -84,6 +84,7 @@ class Draft(msgspec.Struct, frozen=True):
     clinic: str = ""  # the OID of the record's clinic or branch
     uncoded: tuple[UncodedValue, ...] = ()
     used: TemplateInput = TemplateInput()
+    has_unconfirmed_defaults: bool = False
 
 
 class DraftBuilder:
@@ -93,6 +94,7 @@ class DraftBuilder:
         systems: A mapping from an organization's OID to its system number.
         samples: Whether the simulator's sample dictionaries may be used.
         own_codes: The official codes for the clinics' own codes and spellings.
+        defaults_confirmed: Whether the organization has confirmed the built-in assumed values.
     """
 
     def __init__(
@@ -104,6 +106,7 @@ class DraftBuilder:
         *,
         samples: bool = True,
         own_codes: OwnCodes | None = None,
+        defaults_confirmed: bool = False,
     ) -> None:
         self.dictionary_cache = DictionaryCache()
         self.editions = editions
@@ -118,6 +121,7 @@ class DraftBuilder:
             for kind, numbers in EDITIONS.items()
         } | self._configured
         self._allow_samples = samples
+        self._defaults_confirmed = defaults_confirmed
         for edition in editions.values():
             if not edition.is_builtin:  # report errors in custom templates at startup
                 codes_used(edition)
@@ -174,7 +178,8 @@ class DraftBuilder:
     def templates_digest(self) -> str:
         """Return a hash of the templates, and of the settings that choose and fill them."""
         files = [(number, edition.files.digest) for number, edition in self.editions.items()]
-        return hashlib.sha256(repr((files, self._numbers_by_kind, self._systems)).encode()).hexdigest()
+        inputs = (files, self._numbers_by_kind, self._systems, self._defaults_confirmed)
+        return hashlib.sha256(repr(inputs).encode()).hexdigest()
 
     def _candidates(self, kind: str) -> list[Edition]:
         """Return the editions of a data type. Raise Fatal MM-DOC-EDITION if one has no template."""
@@ -312,6 +317,9 @@ class DraftBuilder:
             clinic=clinic,
             uncoded=rendered.uncoded,
             used=rendered.used,
+            has_unconfirmed_defaults=rendered.uses_assumed_values
+            and edition.has_builtin_defaults
+            and not self._defaults_confirmed,
         )
 
     def _date_errors(self, tx: Transaction, edition: Edition, file: bytes) -> tuple[DataProblem, ...]:

@@ -62,11 +62,11 @@ def latest_unconfirmed(versions: Sequence[StoredDocument]) -> StoredDocument | N
 
 def get_or_create_document(
     tx: Transaction, context: Context, drafts: DraftBuilder, write: Write
-) -> StoredDocument | None:
+) -> StoredDocument | WaitReason:
     """Return the document for a write, reusing an identical file or replacing the unsent files.
 
-    A sent but unconfirmed document takes precedence, even if the record has changed since. Return None if the
-    record is not final yet.
+    A sent but unconfirmed document takes precedence, even if the record has changed since. Return the reason to
+    wait if the record is not final yet, or if its first version would state unconfirmed values.
 
     Raises:
         Refused MM-DOC-FIELD, MM-DOC-NONE: The record is missing data that the document requires.
@@ -85,11 +85,15 @@ def get_or_create_document(
     draft = draft or drafts.build(tx, row, version, fields, now)
     if not draft.ready and not (draft.cancels and write.ref is not None):
         documents.delete_unsent(tx, [row.pair.id])
-        return None
+        return WaitReason.FINAL
     if draft.problems:
         raise missing_data_error(draft.problems)
     uid = document_uid(context, row.pair.id, draft.number.version, draft.body)
     existing = next((document for document in versions if document.uid == uid), None)
+    is_signed = existing is not None and existing.contents.by_doctor is not None
+    if draft.has_unconfirmed_defaults and version == 1 and not is_signed:
+        documents.delete_unsent(tx, [row.pair.id])
+        return WaitReason.DEFAULTS
     documents.delete(
         tx, [document.id for document in versions if document.state in UNSENT and document is not existing]
     )
@@ -298,7 +302,13 @@ def review_waiting_files(tx: Transaction, drafts: DraftBuilder, *, is_service: b
     if is_changed:
         settings.set_setting(tx, _TEMPLATES_SETTING, digest)
     if is_changed or is_service:
-        reasons = [WaitReason.SIGNATURE, WaitReason.REGISTRY, WaitReason.ORGANIZATION, TEMPLATE_ERROR]
+        reasons = [
+            WaitReason.SIGNATURE,
+            WaitReason.REGISTRY,
+            WaitReason.ORGANIZATION,
+            WaitReason.DEFAULTS,
+            TEMPLATE_ERROR,
+        ]
         wakeups.release(tx, Side.GOSUSLUGI.value, reasons)
 
 

@@ -67,6 +67,7 @@ async def test_running_medmost_registers_a_signed_document(tmp_path: Path) -> No
         settings = {
             f"{SETTINGS}CHANNELS__RESULT": "remd",
             f"{SETTINGS}REMD__DOCTOR_COMMAND": "[]",
+            f"{SETTINGS}REMD__DEFAULTS_CONFIRMED": "true",
             f"{SETTINGS}REMD__URL": str(server.make_url("/emdr")),
             f"{SETTINGS}REMD__CLIENT_ENTITY_ID": "5d1a6f0e",
             f"{SETTINGS}REMD__REPLY_TO": "https://ips.example.org/6f5e",

@@ -10,7 +10,11 @@ import msgspec
 
 from medmost.domain.errors import Fatal
 from medmost.domain.record import Fields
-from medmost.features.federal.documents.cda.template_files import TEMPLATE, TemplateFiles, read_directory
+from medmost.features.federal.documents.cda.template_files import (
+    ASSUMED,
+    TemplateFiles,
+    read_directory,
+)
 from medmost.files.validation import validate_file
 from medmost.files.yaml_source import FileCodes, YamlSource
 from medmost.mapping.language import NonEmptyString, Title
@@ -50,10 +54,10 @@ class Edition(EditionFile, frozen=True, kw_only=True):
         return all(folder.is_relative_to(BUILTIN_EDITIONS_DIR) for folder in self.folders)
 
     @property
-    def uses_builtin_defaults(self) -> bool:
-        """Whether a built-in template takes administrative values from the built-in `assumed.xml`."""
-        paths = (self.files.path_of(name) for name in (TEMPLATE, "assumed.xml"))
-        return all(path is not None and path.is_relative_to(BUILTIN_EDITIONS_DIR) for path in paths)
+    def has_builtin_defaults(self) -> bool:
+        """Whether the assumed values are the built-in ones, which the organization must confirm."""
+        path = self.files.path_of(ASSUMED)
+        return path is not None and path.is_relative_to(BUILTIN_EDITIONS_DIR)
 
     def applies_to(self, kind: str, fields: Fields) -> bool:
         """Return whether this edition applies to a record."""

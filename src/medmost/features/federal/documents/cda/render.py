@@ -22,7 +22,12 @@ from medmost.domain.values.xml_text import xml_safe
 from medmost.features.federal.documents.cda.coder import ClinicCodes, Coder, UncodedValue
 from medmost.features.federal.documents.cda.editions import Edition
 from medmost.features.federal.documents.cda.source import TemplateInput
-from medmost.features.federal.documents.cda.template_files import TEMPLATE, Sandbox, TemplateFiles
+from medmost.features.federal.documents.cda.template_files import (
+    TEMPLATE,
+    Sandbox,
+    TemplateFiles,
+    assumed_names,
+)
 from medmost.features.federal.documents.cda.values import TemplateSection, Value
 from medmost.features.federal.documents.dictionaries.model import Dictionary
 from medmost.translation import Message, verbatim
@@ -62,6 +67,7 @@ class RenderedDocument(msgspec.Struct, frozen=True):
     problems: tuple[DataProblem, ...] = ()
     uncoded: tuple[UncodedValue, ...] = ()
     used: TemplateInput = TemplateInput()
+    uses_assumed_values: bool = False
 
 
 def render(
@@ -97,6 +103,8 @@ def render(
         "template_id": edition.template_id,
         "name": edition.name.ru,
     }
+    assumed: set[str] = set()
+    assumed_names.set(assumed)
     try:
         template = _environment(edition.files, as_released).get_template(TEMPLATE)
         text = template.render(parts | {name: getattr(coder, name) for name in CODE_FUNCTIONS})
@@ -106,7 +114,7 @@ def render(
             raise edition.files.describe(edition.number, error) from None
         body = b""
     used = TemplateInput(data, tuple(sorted(read)), coder.found)
-    return RenderedDocument(body, tuple(sorted(errors)), tuple(coder.uncoded), used)
+    return RenderedDocument(body, tuple(sorted(errors)), tuple(coder.uncoded), used, bool(assumed))
 
 
 def codes_used(edition: Edition) -> Mapping[str, set[str]]:

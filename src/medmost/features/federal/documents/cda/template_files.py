@@ -7,10 +7,12 @@ import os
 import traceback
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
+from contextvars import ContextVar
 from pathlib import Path
 from typing import Any, Final
 
 from jinja2 import BaseLoader, Environment, TemplateError, TemplateNotFound, TemplateSyntaxError, Undefined
+from jinja2.environment import TemplateModule
 from jinja2.loaders import split_template_path
 from jinja2.sandbox import ImmutableSandboxedEnvironment
 from lxml import etree
@@ -22,6 +24,9 @@ from medmost.translation import Message, verbatim
 from medmost.translation import gettext as _
 
 TEMPLATE: Final = "document.xml"
+ASSUMED: Final = "assumed.xml"
+assumed_names: Final[ContextVar[set[str]]] = ContextVar("assumed_names")
+"""The variables of `ASSUMED` that the current rendering has read."""
 
 
 def read_directory(root: Path) -> dict[Path, bytes]:
@@ -109,6 +114,8 @@ class Sandbox(ImmutableSandboxedEnvironment):
         return self._named(super().getitem(obj, argument), obj, argument, is_computed=True)
 
     def _named(self, value: Any, owner: Any, key: Any, *, is_computed: bool = False) -> Any:
+        if isinstance(owner, TemplateModule) and getattr(owner, "__name__", None) == ASSUMED:
+            assumed_names.get().add(key)
         if not isinstance(value, Undefined):
             return value
         if isinstance(owner, TemplateSection):

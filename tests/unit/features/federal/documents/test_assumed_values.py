@@ -1,0 +1,64 @@
+"""A document's first version waits until the organization confirms the assumed values that it contains."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+from medmost.features.daily_work.tasks import grouping
+from medmost.store.records import deliveries
+from support.documents.clinic import clinic, deliver, edit_template, record, restart, sign_all, waiting
+from support.memory.app import ManualClock, MemoryEnv
+
+
+def study(name: str) -> dict:
+    return record("result", document_id=name, type="diagnostic")
+
+
+async def tasks(env: MemoryEnv) -> list[tuple[str, int]]:
+    current = await env.database.read(lambda tx: grouping.current(tx, None, env.context.clock.now()))
+    return [(task.cause, task.count) for task in map(grouping.summarize, current) if task.cause != "unsigned"]
+
+
+async def test_documents_with_assumed_values_share_a_task_until_the_confirmation(tmp_path: Path) -> None:
+    clock = ManualClock()
+    async with clinic(tmp_path, clock=clock) as env:
+        await restart(env, tmp_path, defaults_confirmed=False)
+        env.emias.put("result", record("result"))
+        env.emias.put("result", study("a"))
+        env.emias.put("vaccination", record("vaccination"))
+        for _ in range(3):
+            await deliver(env)
+            clock.at += 2 * 86_400
+        assert [document.edition for document in await waiting(env)] == ["186"]
+        assert (await env.database.read(deliveries.pending))["dead"] == 0
+        await deliver(env)
+        assert await tasks(env) == [("defaults", 2)]
+        await restart(env, tmp_path)
+        assert sorted(document.edition for document in await waiting(env)) == ["170", "174", "186"]
+        assert await tasks(env) == []
+
+
+async def test_signed_file_passes_and_an_unsigned_one_leaves_the_queue(tmp_path: Path) -> None:
+    async with clinic(tmp_path) as env:
+        env.emias.put("result", study("signed"))
+        await deliver(env)
+        await sign_all(env, tmp_path)
+        env.emias.put("result", study("unsigned"))
+        await deliver(env)
+        assert len(await waiting(env)) == 1
+        await restart(env, tmp_path, defaults_confirmed=False)
+        assert (await waiting(env), await tasks(env)) == ([], [("defaults", 1)])
+        states = await env.database.read(lambda tx: tx.execute("SELECT state FROM document").fetchall())
+        assert states == [("signed",)]
+
+
+async def test_own_values_need_no_confirmation(tmp_path: Path) -> None:
+    async with clinic(tmp_path) as env:
+        edit_template(tmp_path, "174/document.xml", "<entry>", "<entry> ")
+        await restart(env, tmp_path, defaults_confirmed=False)
+        env.emias.put("result", study("a"))
+        await deliver(env)
+        assert await waiting(env) == []
+        edit_template(tmp_path, "assumed.xml", "a first visit", "confirmed")
+        await restart(env, tmp_path, defaults_confirmed=False)
+        assert len(await waiting(env)) == 1

@@ -29,6 +29,7 @@ REASONS = {
     "unknown_code": _("unknown code"),
     "type": _("wrong value type"),
     "unmapped": _("the member is not mapped"),
+    "zone": _("the time zone is not Moscow's"),
     "range": _("the value is out of range"),
     "failed": _("an internal error occurred while the record was processed"),
     "not_returned": _("the system fails to return the record or one that it refers to"),

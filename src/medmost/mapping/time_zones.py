@@ -17,6 +17,7 @@ from medmost.mapping.language import KindRule
 from medmost.mapping.value_errors import value_class
 
 ZONED_KINDS = ("slot", "visit")
+SUPPORTED_ZONES = "Moscow time or UTC"
 _FIRST_FIXED_YEAR = str(FIXED_OFFSET_YEAR)
 
 
@@ -43,7 +44,7 @@ def with_zone_check(read: Callable[[Doc], Reading], rule: KindRule, kind: Kind) 
         if is_taken or kind.key_released(reading.fields):
             return reading
         # The value is valid, so a run of such records must not count as a changed format.
-        problem = Problem(start.name, UNMAPPED, value_class(wire), "Moscow time or UTC")
+        problem = Problem(start.name, UNMAPPED, value_class(wire), SUPPORTED_ZONES)
         return replace(reading, problems=(problem, *reading.problems))
 
     return read_with_zone

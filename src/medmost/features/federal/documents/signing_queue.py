@@ -65,8 +65,8 @@ def get_or_create_document(
 ) -> StoredDocument | WaitReason:
     """Return the document for a write, reusing an identical file or replacing the unsent files.
 
-    A sent but unconfirmed document takes precedence, even if the record has changed since. Return the reason to
-    wait if the record is not final yet, or if its first version would state unconfirmed values.
+    A sent but unconfirmed document takes precedence, even if the record has changed since. Return the reason
+    to wait if the record is not final yet, or if its first version would state unconfirmed values.
 
     Raises:
         Refused MM-DOC-FIELD, MM-DOC-NONE: The record is missing data that the document requires.

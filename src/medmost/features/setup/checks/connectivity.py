@@ -24,6 +24,7 @@ from medmost.features.setup.checks.findings import CheckReport, FindingsBuilder
 from medmost.features.setup.checks.schemas import Severity
 from medmost.mapping.compiler import KindMapping
 from medmost.mapping.preview import REASONS
+from medmost.mapping.time_zones import SUPPORTED_ZONES
 from medmost.systems.adapter.system import DeclarativeSystem
 from medmost.systems.channels import FederalRouter
 from medmost.systems.contract import Health, MayHideDeletes, MayHideOrders, Page, System, complete_record
@@ -267,7 +268,9 @@ async def _check_sample(findings: FindingsBuilder, system: System, mapping: Kind
     for doc in records:
         problems = mapping.read(system.side, doc).errors
         invalid += bool(problems)
-        errors.update({(problem.field, problem.reason) for problem in problems})
+        errors.update(
+            {(item.field, "zone" if item.allowed == SUPPORTED_ZONES else item.reason) for item in problems}
+        )
     severity: Severity = "ok"
     message = _("{kind}: {count} records in the sample, all valid").format(
         kind=Message(kind.title_ru, kind.name), count=len(records)

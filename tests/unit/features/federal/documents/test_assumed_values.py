@@ -11,7 +11,7 @@ from support.memory.app import ManualClock, MemoryEnv
 
 
 def study(name: str) -> dict:
-    return record("result", document_id=name, category="diagnostic")
+    return record("result", document_id=name, category="diagnostic", study_code="7014145")
 
 
 async def tasks(env: MemoryEnv) -> list[tuple[str, int]]:

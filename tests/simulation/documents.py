@@ -71,6 +71,8 @@ TRACKED_FIELDS: dict[str, tuple[TrackedField, ...]] = {
     ),
     "requests": (TrackedField("comment", "order.orderAttributes.comment", "comment", "gosuslugi"),),
 }
+RESULT_VALUES = ("Заключение", "Показатели", "Ссылка")
+"""The fields that are empty in the copy of a canceled result."""
 STATUS = {"gosuslugi": "Статус записи", "emias": "status"}
 REASON = {"gosuslugi": "Причина отмены", "emias": "cancelReason"}
 STATES = {
@@ -317,6 +319,16 @@ def slot_fields(is_gosuslugi: bool, key: Any) -> Doc:
         "startTime": f"2026-12-{day:02d}T{hour:02d}:{minute:02d}:00+03:00",
         "endTime": f"2026-12-{day:02d}T{hour:02d}:{minute + 12:02d}:00+03:00",
     }
+
+
+def is_canceled_result(collection: str, doc: Doc | None) -> bool:
+    """Return whether a record of either system is a canceled result."""
+    statuses = ((doc or {}).get("status"), (doc or {}).get("Статус"))
+    return collection == "results" and not {"CANCELLED", "Отменён"}.isdisjoint(statuses)
+
+
+def shows_values(copy: Doc) -> bool:
+    return any(copy.get(name) for name in RESULT_VALUES)
 
 
 def _result(is_gosuslugi: bool, patient: str, key: Any) -> Doc:

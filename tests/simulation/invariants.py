@@ -22,6 +22,7 @@ from simulation.documents import (
     TRACKED_FIELDS,
     TrackedField,
     get,
+    is_canceled_result,
     natural_key,
     normalize_value,
     patient_of,
@@ -90,7 +91,7 @@ def check_final_state(
     )
     problems += checker.check_internal_state()
     outcome = Outcome(log, systems, collections)
-    problems += [*outcome.check_copies(), *outcome.check_missing(snapshot)]
+    problems += [*outcome.check_copies(), *outcome.check_canceled_writes(), *outcome.check_missing(snapshot)]
     for system in systems.values():
         problems += system.violations
     return problems or check_stored_data(log, systems, snapshot)
@@ -245,6 +246,8 @@ class _Checker:
             return [f"lost: {name} is {state} but exists in neither system"]
         if collection == "visits" and g is not None and status_of("gosuslugi", g) == "rejected":
             return []
+        if state == "withheld" and is_canceled_result(collection, e):
+            return []  # `Outcome.check_missing` verifies that the patient has never had a copy
         side, doc = ("emias", e) if g is None else ("gosuslugi", g)
         is_deleted = any(
             stored.doc is None
@@ -276,6 +279,8 @@ class _Checker:
 
     def _check_fields(self, collection: str, id_: int, name: str, g: Doc, e: Doc) -> list[str]:
         problems: list[str] = []
+        if is_canceled_result(collection, e):
+            e = e | {"conclusion": None, "documentUrl": None}  # `Outcome.check_copies` also checks the rows
         if collection == "requests":
             problems += self._check_histories(name, g, e)
         else:

@@ -18,7 +18,9 @@ from simulation.documents import (
     SOURCE_SYSTEM,
     TRACKED_FIELDS,
     Doc,
+    is_canceled_result,
     patient_of,
+    shows_values,
     status_of,
 )
 from simulation.effect_log import EffectLog, is_invalid
@@ -69,12 +71,38 @@ class Outcome:
                 ):
                     yield f"not-booked: visits {ref} is booked only at gosuslugi"
 
+    def check_canceled_writes(self) -> Iterator[str]:
+        """Report each write that left values in a canceled result, or made it the patient's first copy."""
+        for (side, collection, ref), versions in list(self.log.history.versions.items()):
+            for write in versions:
+                if (side, write.by) != ("gosuslugi", "medmost"):
+                    continue
+                if write.after is None or not is_canceled_result(collection, write.after):
+                    continue
+                if shows_values(write.after):
+                    yield f"outdated: results {ref} was written as canceled with its values"
+                if write.op == "create" and self._first_copy(side, write.after) is write:
+                    yield f"outdated: results {ref} was canceled before its first copy"
+
+    def _first_copy(self, side: str, result: Doc) -> Effect | None:
+        """Return the first version that the portal has ever had of this patient's result."""
+        history = self.log.history
+        patient = self.log.current_number(patient_of(side, "results", result))
+        copies = (
+            version
+            for record in history.with_key("results", identity(side, "results", result))
+            for version in history.versions[record]
+            if version.side == "gosuslugi" and version.after
+            if self.log.current_number(patient_of(version.side, "results", version.after)) == patient
+        )
+        return min(copies, key=lambda version: version.at, default=None)
+
     def _is_current(self, collection: str, copy: Doc, source: Doc) -> bool:
         """Return whether every value that the copy has from the clinic is the clinic's latest."""
         shown = content("gosuslugi", collection, copy)
         latest = content("emias", collection, source)
-        if collection == "results" and source["status"] == "CANCELLED":
-            return bool(copy["Статус"] == "Отменён")
+        if is_canceled_result(collection, source):
+            return is_canceled_result(collection, copy) and not shows_values(copy)
         return all(
             shown[name] == latest[name] or self.log.tokens[shown[name]].side == "gosuslugi"
             for name in (tracked.name for tracked in TRACKED_FIELDS[collection])
@@ -107,7 +135,8 @@ class Outcome:
             if self.log.has_link(patient):
                 for ref, doc in records["emias"].items():
                     is_shown = _is_shown(collection, doc, list(records["gosuslugi"].values()))
-                    if not is_shown and ("emias", collection, ref) not in excused:
+                    is_recalled = is_canceled_result(collection, doc) and not self._first_copy("emias", doc)
+                    if not (is_shown or is_recalled) and ("emias", collection, ref) not in excused:
                         yield f"not-shown: {collection} {ref} is neither at gosuslugi nor listed"
 
     def _has_cause(self, state: str, members: set[RecordKey]) -> bool:

@@ -14,13 +14,16 @@ from simulation.documents import (
     ENDED,
     PERSONAL,
     REASON,
+    RESULT_VALUES,
     STATUS,
     TRACKED_FIELDS,
     Doc,
     get,
+    is_canceled_result,
     natural_key,
     normalize_value,
     patient_of,
+    shows_values,
     slot_of,
     status_of,
 )
@@ -97,7 +100,9 @@ class RecordHistory:
             )
         if effect.collection == "results":
             is_cancelled = any((source[-1].after or {}).get("status") == "CANCELLED" for source in sources)
-            return is_cancelled and _changed_fields(effect.before, effect.after) == {"Статус"}
+            is_cleared = is_canceled_result("results", effect.after) and not shows_values(effect.after)
+            changed = _changed_fields(effect.before, effect.after)
+            return is_cancelled and is_cleared and changed <= {"Статус", *RESULT_VALUES}
         cleared = self.cleared_details(effect)
         before = effect.before | {name: effect.after.get(name) for name in cleared}
         bookings = sources + self._deleted_before_move(record)

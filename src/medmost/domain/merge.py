@@ -16,7 +16,7 @@ from typing import Any, Literal, NamedTuple
 
 import msgspec
 
-from medmost.domain import history
+from medmost.domain import canceled_results, history
 from medmost.domain.horizon import starts_at
 from medmost.domain.kinds import Field, Kind, Owner, Style
 from medmost.domain.reasons import HOLDS, Reason, reasons_of
@@ -102,7 +102,10 @@ def merge(pair: Pair, kind: Kind, now: float = inf) -> MergeResult:
     if gosuslugi.is_unread or emias.is_unread:
         return result  # a record is not stored or not loaded yet, so it cannot be compared
     if gosuslugi.presence == Presence.HERE and emias.presence == Presence.HERE:
-        merge_fields(pair, kind, result)
+        if canceled_results.clears_copy(kind, emias.current):
+            _merge_canceled_result(pair, kind, result)
+        else:
+            merge_fields(pair, kind, result)
         # Another doctor must sign the document, even if no field of the copy changes (rule: doctor-by-snils).
         if pair.doctor_changed_at and kind.sole_writer_sides and not (result.writes or gosuslugi.sent):
             result.add_write(Side.GOSUSLUGI, kind.key[0], _value(pair, Side.GOSUSLUGI, kind.key[0]))
@@ -156,6 +159,27 @@ def changed(state: SideState, name: str) -> bool:
     if state.baseline is None or name not in state.baseline:
         return True
     return bool((state.current or {}).get(name) != state.baseline[name])
+
+
+def _merge_canceled_result(pair: Pair, kind: Kind, result: MergeResult) -> None:
+    """Merge a canceled result, and clear its copy's values even if their fields are held."""
+    copy = pair.gosuslugi
+    shown = copy.current or {}
+    merge_fields(pair, kind, result, skip=canceled_results.CLEARED)
+    remaining = canceled_results.remaining_values(shown)
+    names = [
+        name
+        for name in canceled_results.CLEARED
+        if name in shown and not (copy.sent and name in copy.sent.fields)
+    ]
+    result.in_sync = [name for name in result.in_sync if name not in names]
+    for name, empty in canceled_results.empty_values(names).items():
+        if name not in remaining:
+            result.in_sync.append(name)
+        elif name in pair.review_fields:  # the portal has ignored the write
+            result.conflicts[name] = (shown[name], empty)
+        else:
+            result.add_write(Side.GOSUSLUGI, name, empty)
 
 
 # ---------------------------------------------------------------- conflicts that would mislead the citizen
@@ -221,7 +245,7 @@ def plan_create(pair: Pair, kind: Kind, target: Side, result: MergeResult) -> No
     elif target not in kind.creates or kind.source is target:
         result.foreign = True
     else:
-        fields = dict(source.current)
+        fields = dict(canceled_results.as_copied(kind, source.current))
         for gap in source.gaps:
             if gap.reason == UNKNOWN_PARENT:
                 del fields[gap.field]

@@ -11,9 +11,11 @@ from typing import Final
 import msgspec
 
 from medmost.domain.appointments.answers import is_own_ending
+from medmost.domain.canceled_results import is_canceled_result, remaining_values
 from medmost.domain.horizon import starts_at
 from medmost.domain.kinds import Field, Kind
-from medmost.domain.record import Fields, Observation, Problem, Reading, SideState, Summary
+from medmost.domain.marks import RESULT
+from medmost.domain.record import Fields, Observation, Problem, Reading, Side, SideState, Summary
 from medmost.domain.states import Presence
 
 STATUS = "status"
@@ -54,6 +56,7 @@ def summarize(kind: Kind, state: SideState, version: int, reading: Reading) -> S
         is_cancelled=_is_cancelled(kind, fields),
         is_own_ending=is_ended_by_medmost,
         has_details=is_ended_by_medmost and bool(filled_details(kind, fields)),
+        is_cleared=is_canceled_result(kind.name, fields) and not remaining_values(fields | invalid),
         booked_until=start if is_booked else None,
         is_unconfirmed=_puts_status_in_question(kind, reading.problems),
         delivered_digest=delivered,
@@ -70,6 +73,14 @@ def is_cancelled(kind: Kind, state: SideState) -> bool:
         return _is_cancelled(kind, state.current)
     summary = summary_of(kind, state)
     return summary is not None and summary.is_cancelled
+
+
+def shows_cancellation(kind: Kind, copy: SideState) -> bool:
+    """Return whether a copy is known to be canceled and, if it is a result, to have no values left."""
+    if kind.name != RESULT or not kind.is_remote(Side.GOSUSLUGI):
+        return is_cancelled(kind, copy)
+    summary = summary_of(kind, copy)
+    return summary is not None and summary.is_cleared
 
 
 def is_unconfirmed(kind: Kind, state: SideState) -> bool:

@@ -22,6 +22,7 @@ PAIR_STATE_LABELS: Final = Choices(
         "gap": Label("with a gap"),
         "withheld": Label("withheld"),
         "restricted": Label("withheld from the patient"),
+        "recalled": Label("canceled before it was sent"),
         "not_connected": Label("clinic not connected"),
         "closed": Label("closed"),
         "insurance": Label("FERZL differs"),

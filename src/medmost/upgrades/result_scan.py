@@ -11,8 +11,10 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Final
 
-from medmost.domain.record import Pair
+from medmost.domain.marks import RESULT
+from medmost.domain.record import Pair, Side
 from medmost.domain.states import Presence
+from medmost.domain.summaries import is_cancelled, shows_cancellation
 from medmost.domain.visibility import is_on_display
 from medmost.store.controls import result_review
 from medmost.store.records.pairs import PairRow
@@ -67,8 +69,23 @@ def _needs_read(work: UnitOfWork, row: PairRow) -> bool:
     return has_unreviewed_note(work.context, row.pair) or has_copy_without_values(row.pair)
 
 
+def _has_exchange_copies(context: Context) -> bool:
+    return context.declared_kind(RESULT).is_remote(Side.GOSUSLUGI)
+
+
+def _clear_canceled(work: UnitOfWork, row: PairRow) -> bool:
+    """Plan the removal of the values that a release up to 0.11.0 has left in a canceled copy."""
+    pair = row.pair
+    kind = work.context.declared_kind(RESULT)
+    is_canceled = is_cancelled(kind, pair.emias) and is_on_display(pair)
+    if is_canceled and not shows_cancellation(kind, pair.gosuslugi):
+        replan(work, row)
+    return False
+
+
 CHECKS: Final = (
     Check(lambda _: True, _check_names),
     Check(lambda _: True, _needs_read),
+    Check(_has_exchange_copies, _clear_canceled),
 )
 """The checks, in the order in which they run on each result."""

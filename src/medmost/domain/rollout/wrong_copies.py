@@ -15,7 +15,7 @@ from medmost.domain.record import Pair, Side, SideState
 from medmost.domain.retractions import plan_for_display
 from medmost.domain.rollout.stages import Stage, trial_of
 from medmost.domain.states import Presence
-from medmost.domain.summaries import STATUS, is_cancelled, is_content, summary_of
+from medmost.domain.summaries import STATUS, is_cancelled, is_content, shows_cancellation, summary_of
 from medmost.domain.visibility import Display, Visibility
 
 
@@ -46,7 +46,8 @@ def plan_withdrawal(
         display = Display.CORRECTING
     else:
         return None  # a registered document gets its next version when writes resume
-    return None if is_cancelled(kind, copy) else plan_for_display(pair, kind, display).get(Side.GOSUSLUGI)
+    is_done = (shows_cancellation if display is Display.CANCELLED else is_cancelled)(kind, copy)
+    return None if is_done else plan_for_display(pair, kind, display).get(Side.GOSUSLUGI)
 
 
 def _is_moved(kind: Kind, copy: SideState) -> bool:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from medmost.domain.kinds import Kind
+from medmost.domain.reasons import is_recalled
 from medmost.domain.record import Pair
 from medmost.domain.states import Presence
 from medmost.domain.summaries import is_cancelled
@@ -26,9 +26,9 @@ def is_disconnected(work: WorkingSet, row: PairRow) -> bool:
 
 
 def awaits_clinic(work: WorkingSet, row: PairRow) -> bool:
-    """Return whether a record's copy would be the first one, and its clinic is not connected.
+    """Return whether a record's copy would be the first one, and must wait.
 
-    A recalled record continues to wait after the clinic is connected, until the clinic issues it again.
+    It waits until its clinic is connected. A recalled record waits until the clinic issues it again.
     """
     pair = row.pair
     if pair.emias.presence != Presence.HERE or has_had_copy(pair):
@@ -36,17 +36,12 @@ def awaits_clinic(work: WorkingSet, row: PairRow) -> bool:
     is_citizens_booking = work.context.cipher.parse_origin_id(pair.emias.origin) is not None
     if is_citizens_booking:
         return False
-    must_wait = is_disconnected(work, row) or is_recalled(pair, work.context.declared_kind(pair.kind))
+    must_wait = is_disconnected(work, row) or is_recalled(pair)
     return must_wait and not replaces_copied_record(work, row)
 
 
-def is_recalled(pair: Pair, kind: Kind) -> bool:
-    """Return whether a record was canceled after it began to wait. Its copy would show the wrong values."""
-    return pair.was_held_back and is_cancelled(kind, pair.emias)
-
-
 def note_connection(work: WorkingSet, row: PairRow) -> None:
-    """Update `Reason.NOT_CONNECTED`. The clinic of a record is unknown until its body is read."""
+    """Update the `NO_FIRST_COPY` reasons. The clinic of a record is unknown until its body is read."""
     pair = row.pair
     source = pair.emias
     is_read = source.current is not None or bool(source.problems)

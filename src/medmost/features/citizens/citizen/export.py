@@ -8,6 +8,7 @@ from typing import Any, Final
 
 import msgspec
 
+from medmost.domain.canceled_results import as_shown
 from medmost.domain.reasons import Reason, reasons_of
 from medmost.domain.record import Side
 from medmost.domain.states import Presence
@@ -127,7 +128,9 @@ def _policy(copy: PolicyCopy) -> dict[str, Any]:
 
 def _record(record: SentRecord, row: PairRow) -> dict[str, Any]:
     sides = {
-        side.value: row.pair.side(side).current for side in Side if row.pair.side(side).current is not None
+        side.value: as_shown(record.kind, fields)
+        for side in Side
+        if (fields := row.pair.side(side).current) is not None
     }
     if row.pair.emias.presence == Presence.GONE:  # the stored copy may have details that are not shown
         sides = dict.fromkeys(sides, record.fields)

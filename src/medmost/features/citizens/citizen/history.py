@@ -7,7 +7,8 @@ from typing import Final
 
 import msgspec
 
-from medmost.domain.reasons import Reason, reasons_of
+from medmost.domain.canceled_results import as_shown, is_canceled_result
+from medmost.domain.reasons import NO_FIRST_COPY, Reason, reasons_of
 from medmost.domain.record import POLICY, Fields, Side
 from medmost.domain.rollout.stages import Stage
 from medmost.domain.states import DocumentState, PairState, Presence
@@ -26,7 +27,6 @@ from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.authorization import Access, authorize, served_visibility
 from medmost.sync.pairs.context import Context
-from medmost.sync.pairs.first_copies import is_recalled
 from medmost.sync.pairs.trial_holds import counts_as_in_sync
 from medmost.sync.pairs.working_set import WorkingSet
 from medmost.sync.rereads.patient_links import personal_kinds
@@ -178,7 +178,7 @@ def describe(
     work = WorkingSet(tx, context)
     for row in existing:
         kind = row.pair.kind
-        fields = readable_fields(context, row)
+        fields = as_shown(kind, readable_fields(context, row))
         definition = context.declared_kind(kind)
         if definition.is_appointment and row.pair.emias.presence == Presence.GONE:
             # The details may be another patient's, and the stored copy of a FER booking is never cleared.
@@ -190,8 +190,9 @@ def describe(
             state = _obstacle_to_sending(kind, sync_status)[0] or state
         what, when = title_and_date(context, kind, fields)
         is_held = Reason.CORRECTION_HELD in reasons_of(row.pair)
-        statement = None if is_held else context.marks(kind).statement(row.pair.emias.doc)
-        correction = row.pair.correction.line if row.pair.correction and not is_held else ""
+        has_marks = not (is_held or is_canceled_result(kind, fields))
+        statement = context.marks(kind).statement(row.pair.emias.doc) if has_marks else None
+        correction = row.pair.correction.line if row.pair.correction and has_marks else ""
         records.append(
             SentRecord(
                 id=row.pair.id,
@@ -258,8 +259,8 @@ def _delivery_status(
     reasons = reasons_of(pair)
     if Reason.CORRECTION_HELD in reasons:
         return "correcting", sent_at
-    if row.state in _BY_PAIR_STATE or Reason.NOT_CONNECTED in reasons:
-        unsent = "recalled" if is_recalled(pair, context.declared_kind(pair.kind)) else "not_connected"
+    if row.state in _BY_PAIR_STATE or reasons & NO_FIRST_COPY:
+        unsent = "recalled" if Reason.RECALLED in reasons else "not_connected"
         return _BY_PAIR_STATE.get(row.state, unsent), sent_at
     if row.state == PairState.IN_SYNC:
         if pair.gosuslugi.presence != Presence.HERE:

@@ -71,7 +71,7 @@ _EXPLANATIONS: Final = {
     "clinic_only": (Label("the channel does not send this record"), _COPY),
     "not_connected": (Label("the clinic is not connected"), _COPY),
     "recalled": (
-        Label("canceled while the clinic was not connected"),
+        Label("canceled before it was sent"),
         Label("It is sent only if the clinic issues it again."),
     ),
     "horizon": (Label("older than the history horizon"), _COPY),

@@ -17,7 +17,6 @@ from medmost.features.daily_work.status.collect import status
 from medmost.operations.results import Coverage, InvisibleRecords
 from medmost.store.records import pairs
 from medmost.store.transaction import Transaction
-from medmost.sync.pairs.first_copies import is_recalled
 from medmost.sync.pairs.working_set import WorkingSet
 from medmost.sync.rereads.patient_links import personal_kinds
 
@@ -78,9 +77,7 @@ def _count_waiting(tx: Transaction, app: App, withheld: list[int]) -> int:
     count = 0
     for id_, row in pairs.by_ids(tx, app.context.cipher, weights).items():
         reasons = reasons_of(row.pair)
-        kind = app.context.declared_kind(row.pair.kind)
-        stays_hidden = Reason.RESTRICTED in reasons or is_recalled(row.pair, kind)
-        if Reason.NOT_CONNECTED in reasons and not stays_hidden:
+        if Reason.NOT_CONNECTED in reasons and Reason.RESTRICTED not in reasons:
             count += weights[id_]
     return count
 

@@ -15,6 +15,7 @@ from typing import Any
 import msgspec
 import orjson
 
+from medmost.domain.canceled_results import as_copied
 from medmost.domain.duplicates import details_of
 from medmost.domain.horizon import Horizon, end_of_life
 from medmost.domain.kinds import Field, Kind, Owner, Style
@@ -89,7 +90,7 @@ class Digester:
             return RecordDigest(
                 observation.ref, observation.version, "no_consent", digests=self.empty_digests
             )
-        fields = reading.fields
+        fields = as_copied(self.kind, reading.fields) if observation.side is Side.EMIAS else reading.fields
         key = self.key(reading.fields)
         details = details_of(self.kind.name, fields)
         return RecordDigest(
@@ -129,10 +130,13 @@ class Digester:
             parts.append(bytes(DIGEST_BYTES) if value is None else _digest(secret + salt + value))
         return b"".join(parts).hex()
 
-    def differing(self, a: Fields, b: Fields) -> list[str]:
-        """Return the names of the fields in which two records differ."""
+    def differing(self, copy: Fields, source: Fields) -> list[str]:
+        """Return the names of the fields in which the portal's record differs from the clinic's."""
+        expected = as_copied(self.kind, source)
         return [
-            name for name, normalize, _ in self._fields if normalize(a.get(name)) != normalize(b.get(name))
+            name
+            for name, normalize, _ in self._fields
+            if normalize(copy.get(name)) != normalize(expected.get(name))
         ]
 
 

@@ -13,6 +13,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from functools import partial
 
+from medmost.domain.canceled_results import as_copied
 from medmost.domain.duplicates import are_different
 from medmost.domain.record import BOTH, Fields, Observation, Reading, Side, SideState
 from medmost.domain.states import PairState, Presence
@@ -162,11 +163,14 @@ class RangeVerifier:
             if is_valid_alone(self._kind, self._side, reading.fields):
                 return one_sided_category(self._kind)
             return self._difference(MISSING_AT[self._side.other], record, row)
-        if reading.fields == other.current or has_signed_wording(
+        records = {self._side: reading.fields, self._side.other: other.current or {}}
+        copy = records[Side.GOSUSLUGI]
+        source = records[Side.EMIAS]
+        if copy == as_copied(self._kind, source) or has_signed_wording(
             self._kind, row, {self._side: reading.fields}
         ):
             return "level"
-        fields = self._digester.differing(reading.fields, other.current or {})
+        fields = self._digester.differing(copy, source)
         return self._difference("differing", record, row, fields) if fields else "level"
 
     def _has_invalid_counterpart(self, row: PairRow) -> bool:

@@ -136,8 +136,8 @@ def _withheld_for(row: PairRow) -> str | None:
     if row.state != PairState.WITHHELD:
         return None
     reasons = reasons_of(row.pair)
-    awaits_clinic = Reason.NOT_CONNECTED in reasons and Reason.RESTRICTED not in reasons
-    return (Reason.NOT_CONNECTED if awaits_clinic else Reason.RESTRICTED).value
+    causes = (Reason.RESTRICTED, Reason.RECALLED, Reason.NOT_CONNECTED)
+    return next((cause for cause in causes if cause in reasons), Reason.RESTRICTED).value
 
 
 def invalid_fields(app: App, pair: Pair, values: bool) -> list[InvalidField]:

@@ -6,18 +6,27 @@ A result is corrected if its findings differ from the last final ones that the c
 from __future__ import annotations
 
 from datetime import datetime
-from typing import Final
+from typing import Any, Final
 
 from msgspec.structs import replace
 
-from medmost.domain.findings import Statement, compare, digest
-from medmost.domain.kinds import Kind
-from medmost.domain.marks import CONCLUSION, ROWS, correction_line
+from medmost.domain.findings import Statement, cells_of, compare, digest
+from medmost.domain.kinds import Field, Kind
+from medmost.domain.marks import (
+    CONCLUSION,
+    ROWS,
+    correction_line,
+    lines_of,
+    without_correction,
+    written_correction,
+)
 from medmost.domain.record import Change, Correction, Fields, Pair, Shown, Side
 from medmost.domain.states import Presence
+from medmost.domain.summaries import is_content
 
 FINAL: Final = "final"
 _CONTENT: Final = ("status", CONCLUSION, ROWS)
+_DESCRIPTIVE: Final = ("issued_at", "document_url")
 
 
 def delivered_fields(pair: Pair) -> Fields | None:
@@ -69,6 +78,32 @@ def _change(shown: Shown, statement: Statement) -> Change | None:
         after = replace(after, lines=after.lines + statement.notes)
     change = compare(before, after)
     return Change.CORRECTED if Change.CORRECTED in (change, shown.difference) else change or shown.difference
+
+
+def corrected_fields(kind: Kind, stated: Fields, current: Fields) -> list[str]:
+    """Return the clinical fields in which the clinic no longer states what a document does.
+
+    An added value, row or line corrects nothing, and neither does a new time of issue or a new link.
+    """
+    stated = without_correction(stated, written_correction(stated, lines_of(current)))
+    fields = (field for field in kind.fields if is_content(kind, field) and field.name not in _DESCRIPTIVE)
+    return [
+        field.name
+        for field in fields
+        if not all(part in _parts(field, current) for part in _parts(field, stated))
+    ]
+
+
+def _parts(field: Field, fields: Fields) -> list[Any]:
+    """Return the separate statements in a field: its lines, its rows that have a finding, or its value."""
+    value = field.comparable(fields.get(field.name))
+    if field.name == CONCLUSION:
+        return [words for line in lines_of(fields) if (words := line.split())]
+    if field.name == ROWS:
+        return [
+            (row.get("name"), cells_of(row)) for row in value or () if row.get("value") or row.get("flag")
+        ]
+    return [] if value is None else [value]
 
 
 def keeps_wording(kind: Kind, pair: Pair) -> bool:

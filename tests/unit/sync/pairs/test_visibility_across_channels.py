@@ -290,3 +290,51 @@ async def test_version_is_not_served_if_its_pair_is_now_another_patients(tmp_pat
         boris = links.patient_index(env.context.cipher, BORIS)
         await change_pair(env, lambda work, row: work.index_patient(row, boris))
         assert await channel.shows() == NOTHING
+
+
+async def served(channel: Remd) -> list[bool]:
+    return [bool(await channel.register.file(uid)) for uid in channel.register.registered]
+
+
+@pytest.mark.parametrize(
+    ("change", "is_served"),
+    [
+        (lambda doc: {"observations": [doc["observations"][0] | {"value": 987.6}]}, False),
+        (lambda doc: {"conclusion": f"Не {doc['conclusion']}"}, False),
+        (lambda _: {"status": "CANCELLED"}, False),
+        (lambda doc: {"conclusion": f"{doc['conclusion']}\nПовторить через месяц"}, True),
+        (lambda doc: {"observations": [*doc["observations"], {"name": "Цвет", "value": "красный"}]}, True),
+        (lambda _: {"issuedAt": "2026-11-21T15:00:00+03:00"}, True),
+    ],
+    ids=["value", "conclusion", "canceled", "added line", "added row", "issued"],
+)
+async def test_file_with_corrected_findings_is_never_served_again(
+    tmp_path: Path, change: Callable[[Any], Any], is_served: bool
+) -> None:
+    async with delivered("remd-186", tmp_path) as channel:
+        env = channel.env
+        await channel.settle()
+        (ref,) = env.emias.refs("result")
+        env.emias.edit("result", ref, **change(env.emias.doc("result", ref)))
+        await Exchange.settle(channel)  # the doctor is away
+        assert await served(channel) == [is_served]
+        await channel.settle()
+        assert await served(channel) == [is_served, True]
+        env.emias.edit("result", ref, status="?")
+        await channel.settle()
+        assert is_served or not (await served(channel))[0]
+
+
+async def test_file_that_is_corrected_before_remd_fetches_it_is_replaced(tmp_path: Path) -> None:
+    async with delivered("remd-186", tmp_path) as channel:
+        env = channel.env
+        await Exchange.settle(channel)
+        await remd.sign_all(env, tmp_path)
+        await Exchange.settle(channel)
+        assert channel.register.cards
+        env.emias.edit("result", *env.emias.refs("result"), conclusion="Ошибка ввода")
+        for _ in range(4):
+            await channel.settle()
+        (file,) = channel.register.registered.values()
+        assert "Ошибка ввода".encode() in file
+        assert await env.states("result") == {"level": 1}

@@ -10,7 +10,10 @@ from functools import partial
 
 import msgspec
 
+from medmost.domain.canceled_results import as_shown
+from medmost.domain.corrections import corrected_fields
 from medmost.domain.errors import Refused
+from medmost.domain.merge import changed
 from medmost.domain.record import Observation, Side
 from medmost.domain.states import DocumentState
 from medmost.domain.summaries import is_cancelled
@@ -160,6 +163,7 @@ def can_serve_file(tx: Transaction, context: Context, document: StoredDocument) 
     return (
         decision.may_disclose
         and not is_retracted
+        and not _is_corrected(context, document, row)
         and work.same_patient(document.patient, row.patient_index)
         and authorize(work, document.patient) is Access.ALLOWED
         # Release 0.10.0 may have put a note about a withheld test into the file (rule: own-notes-only).
@@ -167,6 +171,24 @@ def can_serve_file(tx: Transaction, context: Context, document: StoredDocument) 
         # РЭМД then rejects the request, and the document is reviewed before it is sent again.
         and not _would_register_note(context, document, row)
     )
+
+
+def _is_corrected(context: Context, document: StoredDocument, row: PairRow) -> bool:
+    """Return whether the clinic has corrected a file's findings, whether or not a later version has them."""
+    source = row.pair.emias
+    copy = row.pair.gosuslugi
+    if document.state is DocumentState.SENT and document.made_from == source.version:
+        return False
+    is_replaced = document.version < copy.version
+    # If the clinic's record is invalid, its summary decides about the latest version.
+    current = source.current or (copy.current if is_replaced else None)
+    if current is None:
+        return False
+    stated = context.mappings[document.kind].read(Side.GOSUSLUGI, document.contents.record or {}).fields
+    names = corrected_fields(context.declared_kind(document.kind), as_shown(document.kind, stated), current)
+    if document.state is DocumentState.REGISTERED and not is_replaced:
+        return any(changed(source, name) for name in names)  # a signed file retains its earlier wording
+    return bool(names)
 
 
 def _would_register_note(context: Context, document: StoredDocument, row: PairRow) -> bool:

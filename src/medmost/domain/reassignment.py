@@ -54,6 +54,19 @@ def side_to_delete(pair: Pair, kind: Kind) -> Side | None:
     return target if pair.side(target).presence == Presence.HERE else None
 
 
+def has_other_patients_copy(pair: Pair, kind: Kind) -> bool:
+    """Return whether the portal has a copy of a record that the clinic has moved to another patient.
+
+    A record that the citizen has entered, such as a booking or a request, is not a copy.
+    """
+    source = pair.emias
+    has_moved = source.is_on_unknown_card or (
+        Hold.REASSIGNED in pair.holds and source.presence == Presence.GONE
+    )
+    is_copy = kind.source is Side.EMIAS or bool(pair.gosuslugi.origin)
+    return has_moved and is_copy and pair.gosuslugi.presence == Presence.HERE
+
+
 def end_quarantine(pair: Pair, side: Side, *, known: bool) -> None:
     """End the quarantine of a pair whose record on `side` was deleted, which removes the mismatch.
 

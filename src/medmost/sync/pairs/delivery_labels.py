@@ -9,6 +9,7 @@ from __future__ import annotations
 from medmost.domain.kinds import Kind
 from medmost.domain.merge import changed
 from medmost.domain.reasons import FORBIDDING, Reason
+from medmost.domain.reassignment import has_other_patients_copy
 from medmost.domain.record import BOTH, Pair, Side
 from medmost.domain.safety_stops import ChangeType
 from medmost.domain.states import DeliveryState, Hold, Presence
@@ -53,7 +54,8 @@ def label_deliveries(work: UnitOfWork, row: PairRow, plan: Plan) -> None:
             work.save_delivery(delivery)
         triggers = " ".join(_triggers(pair, kind, side, plan))
         is_citizen_request = kind.is_appointment and side is Side.EMIAS
-        clinic = (clinic_of(row) or delivery.clinic) if triggers or is_citizen_request else ""
+        needs_clinic = triggers or is_citizen_request or has_other_patients_copy(pair, kind)
+        clinic = (clinic_of(row) or delivery.clinic) if needs_clinic else ""
         if (triggers, clinic) != (delivery.triggers, delivery.clinic):
             delivery.triggers = triggers
             delivery.clinic = clinic
@@ -82,20 +84,24 @@ def _label_set_aside(work: UnitOfWork, delivery: Delivery, *, is_set_aside: bool
 
 
 def _triggers(pair: Pair, kind: Kind, side: Side, plan: Plan) -> list[str]:
-    """Return the triggers of the write to `side`. A first copy, a booking and its rejection have none."""
+    """Return the triggers of the write to `side`. A new record, a booking and its rejection have none."""
     source = pair.side(side.other)
     target = pair.side(side)
     write = plan.merged.writes.get(side)
     reasons = plan.visibility.reasons if plan.retracts and plan.visibility else ()
     if not FORBIDDING.isdisjoint(reasons):
         return []  # the copy must be withdrawn even if the change is a mistake
+    if side is Side.GOSUSLUGI and write and write.op == "delete" and has_other_patients_copy(pair, kind):
+        return []  # the stop holds the new patient's copy instead
     if source.presence == Presence.GONE or Hold.REASSIGNED in pair.holds or Reason.OUTDATED in reasons:
         return [ChangeType.DELETES.at(side.other)]
     if write is None or plan.retracts or source.presence != Presence.HERE:
         return []
     if write.op == "create":
         restores_copy = target.incarnation > 0 and not (kind.is_appointment and side is Side.EMIAS)
-        return [ChangeType.DELETES.at(side)] if restores_copy else []
+        is_moved_copy = pair.was_moved_in and side is Side.GOSUSLUGI
+        causes = ((side, restores_copy), (side.other, is_moved_copy))
+        return [ChangeType.DELETES.at(system) for system, applies in causes if applies]
     # An edit of the target is reverted, but for an appointment this rejects a citizen's request.
     editors = (side.other,) if kind.is_appointment else BOTH
     names = write.fields or source.current or {}  # a copy can be deleted in order to create it again

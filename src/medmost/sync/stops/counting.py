@@ -7,8 +7,10 @@ from collections.abc import Iterator
 from functools import cache, partial
 from typing import Final, NamedTuple
 
+from medmost.domain.reassignment import has_other_patients_copy
 from medmost.domain.record import BOTH, Side
 from medmost.domain.rereads import Group
+from medmost.domain.safety_stops import ChangeType
 from medmost.store.controls import safety_stops
 from medmost.store.records import cursors
 from medmost.store.records.cursors import CycleCounters
@@ -37,7 +39,12 @@ def _findings(work: UnitOfWork) -> Iterator[_Finding]:
     """Yield the external deletes and changes that cause a write, and the older versions."""
     for pair, side, change_type in work.counted_changes:
         pending = filter(None, (work.delivery(pair, target) for target in BOTH))
-        if delivery := next((item for item in pending if change_type.at(side) in item.triggers), None):
+        # A move counts although no stop holds the removal of its copy.
+        row = work.rows.get(pair) if (side, change_type) == (Side.EMIAS, ChangeType.DELETES) else None
+        is_move = row is not None and has_other_patients_copy(row.pair, work.context.kind(row.pair.kind))
+        if delivery := next(
+            (item for item in pending if is_move or change_type.at(side) in item.triggers), None
+        ):
             tally = Tally(side, delivery.kind, change_type.value, work.groups.get(pair, "all"))
             yield _Finding(tally, pair, delivery.clinic)
     for record in work.older_versions:

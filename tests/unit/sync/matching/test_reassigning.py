@@ -192,7 +192,7 @@ async def test_mass_correction_triggers_safety_stop(tmp_path: Path) -> None:
         for ref in refs:
             env.emias.edit("result", ref, policyNumber=BORIS)
         await env.synchronize()
-        assert patients(env, Side.GOSUSLUGI, "result").count(ANNA) == 30
+        assert patients(env, Side.GOSUSLUGI, "result") == []
         assert "brake MM-BRAKE-DELETES" in await events(env)
 
 

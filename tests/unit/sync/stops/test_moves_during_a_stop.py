@@ -1,0 +1,80 @@
+"""A safety stop holds the new copy of a moved record, but not the removal of the previous patient's copy."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from medmost.domain.record import Side
+from support.memory.app import ManualClock, memory_env
+from support.memory.clinic import ANNA, FIRST, SECOND, THIRD, ZOYA, Clinic
+from support.memory.patients import document, records, release_stops, result, stops, visit
+
+pytestmark = pytest.mark.slow
+
+
+@pytest.fixture
+async def clinic(tmp_path: Path) -> AsyncIterator[Clinic]:
+    clock = ManualClock()
+    async with memory_env(tmp_path, clock=clock) as env:
+        clinic = Clinic(env, clock)
+        for number, person in ((FIRST, ANNA), (SECOND, ZOYA)):
+            await clinic.register(number, person)
+            await clinic.link(number, account=number)
+        yield clinic
+
+
+def annas(kind: str, number: int) -> dict[str, Any]:
+    if kind == "visit":
+        return visit(Side.EMIAS, FIRST, number)
+    if kind == "vaccination":
+        return document(kind, Side.EMIAS, policy_number=FIRST, date=f"2026-01-{number + 1:02}")
+    return result(FIRST, f"d-{number}")
+
+
+async def sync(clinic: Clinic, kind: str) -> list[str]:
+    """Return the patients of the records on display."""
+    for _ in range(2):
+        clinic.clock.at += 61
+        await clinic.env.engine.poll_once(["policy", kind])
+        await clinic.sync()
+    return [copy["policy_number"] for copy in records(clinic.env, Side.GOSUSLUGI, kind)]
+
+
+@pytest.mark.parametrize("kind", ["result", "vaccination", "visit"])
+async def test_moved_record_leaves_its_first_patient_during_an_unrelated_stop(
+    clinic: Clinic, kind: str
+) -> None:
+    env = clinic.env
+    moved, *duplicates = (env.emias.put(kind, annas(kind, number)) for number in range(23))
+    assert await sync(clinic, kind) == [FIRST] * 23
+    for ref in duplicates:
+        env.emias.remove(kind, ref)
+    await sync(clinic, kind)
+    assert await stops(env)
+    env.emias.edit(kind, moved, policyNumber=SECOND)
+    assert await sync(clinic, kind) == [FIRST] * 22
+    await release_stops(env)
+    assert (await sync(clinic, kind)).count(SECOND) == 1
+
+
+@pytest.mark.parametrize("others", [SECOND, THIRD])
+async def test_mass_move_triggers_a_stop_even_if_few_new_patients_are_linked(
+    clinic: Clinic, others: str
+) -> None:
+    env = clinic.env
+    first, *refs = (env.emias.put("result", annas("result", number)) for number in range(25))
+    await sync(clinic, "result")
+    env.emias.edit("result", first, policyNumber=SECOND)
+    for ref in refs:
+        env.emias.edit("result", ref, policyNumber=others)
+    assert await sync(clinic, "result") == []
+    assert await stops(env) == [("MM-BRAKE-DELETES", "deletes:25/20")]
+    for ref in refs:
+        env.emias.edit("result", ref, policyNumber=FIRST)
+    await sync(clinic, "result")
+    await release_stops(env)
+    assert sorted(await sync(clinic, "result")) == sorted([SECOND] + [FIRST] * 24)

@@ -80,8 +80,8 @@ class PairState(DescribedEnum):
     WITHHELD = (
         "withheld",
         _(
-            "the record must not be shown to the patient, until its restriction is removed or its clinic is "
-            "connected"
+            "the record must not be shown to the patient, because it is restricted or canceled, or its "
+            "clinic is not connected"
         ),
     )
     CLOSED = (

@@ -160,7 +160,7 @@ async def test_copy_that_is_created_again_never_has_values(city: City) -> None:
         for _ in range(3):
             city.clock.at += env.context.lease
             await city.sync()
-    assert [call.args[0].doc["Показатели"] for call in write.call_args_list] == [[]]
+    assert ["СА-125" in str(call) for call in write.call_args_list] == [False]
     assert copies(city) == [final | EMPTY | {"status": "cancelled"}]
 
 

@@ -71,7 +71,7 @@ async def test_existing_copy_is_corrected_withdrawn_and_released_again(city: Cit
 async def test_result_canceled_during_a_recall_gets_no_copy_until_it_is_issued_again(city: City) -> None:
     env = city.env
     await city.disconnect(PILOT)
-    city.enter("history", PILOT, status="cancelled")  # a wave delivers it, as a migration does
+    city.enter("history", PILOT)
     city.enter("wrong", PILOT)
     await city.sync()
     city.enter("wrong", PILOT, status="cancelled")

@@ -11,7 +11,7 @@ from medmost.features.records.pairs.schemas import ListPairs
 from medmost.features.records.pairs.service import list_pairs
 from medmost.store.channels.citizen_reports import Topic
 from medmost.store.controls import safety_stops, stages
-from support.corrections import without_correction_mark
+from support.corrections import CANCELED_COPY, without_correction_mark
 from support.engine.blocks import BLOCKS, block
 from support.memory.clinic import ANNA, FIRST, SECOND, THIRD, ZOYA
 from support.memory.faults import rejection
@@ -39,7 +39,7 @@ async def event_codes(clinic):
 async def test_cancellation_passes_without_new_clinical_data(clinic, card, cause):
     (before,) = shown(clinic)
     await change_result(clinic, status="CANCELLED", conclusion="новое", **await block(clinic, cause))
-    assert shown(clinic) == [before | {"status": "cancelled"}]
+    assert shown(clinic) == [before | CANCELED_COPY]
     assert len(clinic.env.gosuslugi.written("result")) == 2
 
 
@@ -252,3 +252,16 @@ async def test_copy_under_a_number_that_changed_hands_is_removed_after_a_withdra
     await env.database.write(lambda tx: stages.set_paused(tx, "result", False))
     await clinic.wait_minutes(3)
     assert (clinic.has_sent("old"), clinic.has_sent("late")) == (True, False)
+
+
+@pytest.mark.parametrize(("stage", "status"), [("full", "cancelled"), ("double-entry", "booked")])
+async def test_cancellation_is_sent_before_a_restricted_visit_is_removed(clinic, card, stage, status):
+    env = clinic.env
+    ref = env.emias.put("visit", visit(Side.EMIAS, FIRST, 15))
+    await clinic.sync()
+    await env.database.write(lambda tx: stages.set_stage(tx, "visit", stage))
+    env.gosuslugi.edit("visit", *env.gosuslugi.refs("visit"), **{"Статус записи": "Отменена"})
+    env.emias.edit("visit", ref, confidentialityCode="R")
+    await clinic.wait_minutes(2)
+    assert (visits(env, Side.EMIAS), visits(env, Side.GOSUSLUGI)) == ([(FIRST, 15, status)], [])
+    assert env.emias.doc("visit", ref)["confidentialityCode"] == "R"

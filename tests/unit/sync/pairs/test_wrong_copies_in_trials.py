@@ -15,7 +15,7 @@ from medmost.sync.commit import finish
 from medmost.sync.pairs.remap import remap_pair
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
-from support.corrections import without_correction_mark
+from support.corrections import CANCELED_COPY, without_correction_mark
 from support.engine.blocks import BLOCKS, block
 from support.memory.app import mappings
 from support.memory.clinic import ANNA, FIRST, SECOND, ZOYA
@@ -75,7 +75,7 @@ async def test_cancellation_passes_without_new_data(clinic, card, cause):
     await set_stage(clinic, "result", "shadow")
     await change(clinic, status="CANCELLED", conclusion="новое", **await block(clinic, cause))
     await clinic.wait_minutes(2)
-    assert shown(clinic) == [before | {"status": "cancelled"}]
+    assert shown(clinic) == [before | CANCELED_COPY]
     assert len(clinic.env.gosuslugi.written("result")) == 2
 
 

@@ -20,6 +20,7 @@ from medmost.domain.visibility import (
     shows_wrong_copy,
     visibility,
 )
+from support.corrections import CANCELED_COPY
 from support.memory.app import mappings
 
 RESULT, VISIT = (mappings()[name].kind for name in ("result", "visit"))
@@ -66,7 +67,7 @@ def outcome(pair, kind):
         (RESULT, {"gosuslugi": None}, "nothing", {}),
         (RESULT, {"emias": None}, "nothing", {Side.GOSUSLUGI: "delete"}),
         (RESULT, {"disowned": True}, "nothing", {Side.GOSUSLUGI: "delete"}),
-        (RESULT, {"emias": CANCELLED}, "cancelled", {Side.GOSUSLUGI: CANCELLED}),
+        (RESULT, {"emias": CANCELLED}, "cancelled", {Side.GOSUSLUGI: CANCELED_COPY}),
         (RESULT, {"emias": CANCELLED, "holds": {Hold.QUARANTINED}}, "cancelled", {}),
         (replace(RESULT, channel="remd"), {"emias": CANCELLED}, "cancelled", {Side.GOSUSLUGI: "delete"}),
         (REQUEST, {"emias": CANCELLED}, "cancelled", {Side.GOSUSLUGI: CANCELLED}),

@@ -125,6 +125,13 @@ async def test_mark_appears_exactly_if_the_findings_differ_from_those_last_shown
                 history.show_final((copies[0].get("Заключение") or "").partition("\n")[0])
             if history.obstacle in ("restrict", "delete"):
                 assert not copies
+            elif history.obstacle == "cancel":
+                (copy,) = copies
+                assert (copy["Статус"], copy.get("Заключение") or "", copy.get("Показатели") or []) == (
+                    "Отменён",
+                    "",
+                    [],
+                )
             elif history.obstacle not in ("hold", "withdraw") or [
                 c for c in copies if c["Статус"] != "Отменён"
             ]:

@@ -399,7 +399,7 @@ async def test_canceled_result_replaces_its_document_with_a_cancellation(tmp_pat
         await register.work()
         (file,) = register.latest().values()
         assert ("Исследование отменено" in file.decode(), len(register.registered)) == (True, 2)
-        assert await env.states("result") == {"level": 1, "behind": 1}
+        assert await env.states("result") == {"level": 1, "withheld": 1}
 
 
 async def test_file_request_requires_a_trusted_signature(tmp_path: Path) -> None:

@@ -13,6 +13,7 @@ from medmost.translation import gettext as _
 
 SIGNING_DAY = "signing_day"
 LAST_DAY = "last_day"
+WITHDRAWAL_DAY = "withdrawal_day"
 """The keys under which a paper consent stores its dates, as YYYY-MM-DD."""
 UNTIL_AGE = "until_age"
 """The key under which a paper consent stores the patient's age at which it ends."""
@@ -44,6 +45,7 @@ class Suspension(DescribedEnum):
         _("a child gave the consent, so a legal representative's consent is required"),
     )
     EXPIRED = ("expired", _("the consent has expired, so a new consent is required"))
+    WITHDRAWN = ("withdrawn", _("an imported list shows that the consent was withdrawn"))
     UNVERIFIED = (
         "unverified",
         _("the policy number identified several people before the upgrade, and any may have consented"),
@@ -54,9 +56,11 @@ class Suspension(DescribedEnum):
     )
 
 
-AGE_SUSPENSIONS = frozenset({Suspension.REPRESENTATION_ENDED, Suspension.UNDERAGE, Suspension.EXPIRED})
+AGE_SUSPENSIONS = frozenset(
+    {Suspension.REPRESENTATION_ENDED, Suspension.UNDERAGE, Suspension.EXPIRED, Suspension.WITHDRAWN}
+)
 """Suspensions in which there is no valid consent. A new consent or a confirmed birth date ends them."""
-ENDING_SUSPENSIONS = frozenset({Suspension.REPRESENTATION_ENDED, Suspension.EXPIRED})
+ENDING_SUSPENSIONS = AGE_SUSPENSIONS - {Suspension.UNDERAGE}
 """Suspensions that end a consent, and so delete the same data as a withdrawal."""
 
 
@@ -75,7 +79,7 @@ def moscow_date(at: float) -> date:
 
 
 def has_term(consent: dict[str, Any]) -> bool:
-    return LAST_DAY in consent or UNTIL_AGE in consent
+    return LAST_DAY in consent or UNTIL_AGE in consent or WITHDRAWAL_DAY in consent
 
 
 def is_outgrown(consent: dict[str, Any], age_now: int) -> bool:

@@ -6,7 +6,7 @@ import re
 from datetime import date, datetime, time
 from typing import Any, Final, NamedTuple
 
-from medmost.domain.consent import LAST_DAY, SIGNING_DAY, UNTIL_AGE
+from medmost.domain.consent import LAST_DAY, SIGNING_DAY, UNTIL_AGE, WITHDRAWAL_DAY
 from medmost.domain.consent_dates import DATE
 from medmost.domain.values import parse
 from medmost.domain.values.moscow_time import MOSCOW
@@ -17,7 +17,7 @@ EXPLICIT: Final = "entered_explicitly"
 PREVIOUS: Final = "previous"
 """The key under which a renewed consent stores the one that it replaced."""
 
-_ADDED_KEYS: Final = frozenset({SIGNING_DAY, LAST_DAY, UNTIL_AGE, EXPLICIT, PREVIOUS})
+_ADDED_KEYS: Final = frozenset({SIGNING_DAY, LAST_DAY, UNTIL_AGE, WITHDRAWAL_DAY, EXPLICIT, PREVIOUS})
 _TOKEN: Final = re.compile(r"\d+|[^\W\d_]+")
 _FILLER: Final = re.compile(
     r"да|есть|имеется|дано|истина|соглас\w*|подписан\w*|получено|бланк|форма|номер|от|г|года"

@@ -1,4 +1,4 @@
-"""Scan .xlsx and .ods workbooks before they are loaded.
+"""Scan workbooks before they are loaded.
 
 The scan enforces the size limits, because the workbook reader allocates every sheet as a full rectangle. It
 also finds hidden rows and error cells, which that reader does not report.
@@ -7,6 +7,7 @@ also finds hidden rows and error cells, which that reader does not report.
 from __future__ import annotations
 
 import copy
+import io
 import posixpath
 import re
 import zipfile
@@ -40,13 +41,15 @@ class SheetMarkup(msgspec.Struct):
 
 
 def read_markup(file: IO[bytes]) -> dict[str, SheetMarkup]:
-    """Return the markup of each sheet by name. Binary formats (.xls, .xlsb) yield nothing.
+    """Return the markup of each sheet by name. The format .xlsb yields nothing.
 
     Raises:
         TableError: The workbook exceeds a limit.
+        ValueError: An .xls file is damaged or encrypted.
     """
     if file.read(2) != b"PK":
-        return {}
+        file.seek(0)
+        return _xls_markup(file.read())
     with zipfile.ZipFile(file) as archive:
         _check_unpacked_size(archive)
         paths = {name.lower().replace("\\", "/"): name for name in archive.namelist()}
@@ -71,6 +74,33 @@ def read_markup(file: IO[bytes]) -> dict[str, SheetMarkup]:
             scan(path, sheet := _SheetScanner(size, strings.lengths))
             markups[name] = sheet.markup
         return markups
+
+
+def _xls_markup(contents: bytes) -> dict[str, SheetMarkup]:
+    import xlrd
+
+    try:
+        book = xlrd.open_workbook(
+            file_contents=contents,
+            logfile=io.StringIO(),
+            formatting_info=True,
+            ragged_rows=True,
+            ignore_workbook_corruption=True,  # some programs write containers that Excel still opens
+        )
+    except Exception as error:  # xlrd has no common class for the errors of a damaged file
+        raise ValueError("the .xls file cannot be read") from error
+    return {
+        sheet.name: SheetMarkup(
+            hidden={row + 1 for row, info in sheet.rowinfo_map.items() if info.hidden},
+            errors={
+                (row + 1, column): xlrd.error_text_from_code.get(sheet.cell_value(row, column), "#N/A")
+                for row in range(sheet.nrows)
+                for column, type_ in enumerate(sheet.row_types(row))
+                if type_ == xlrd.XL_CELL_ERROR
+            },
+        )
+        for sheet in book.sheets()
+    }
 
 
 def _chunks(archive: zipfile.ZipFile, member: str | zipfile.ZipInfo) -> Iterator[bytes]:

@@ -71,6 +71,7 @@ ACTION_LABELS: Final = Choices(
         "link_follow": Label("New policy's holder reviewed"),
         "link_family": Label("Child's link moved to another account"),
         "link_renew": Label("Consent renewed"),
+        "link_withdrawn": Label("Consent withdrawn in an imported list"),
         "link_review": Label("Link reviewed"),
         "link_reason": Label("Reason for a withdrawal recorded"),
         "link_revoke": Label("Consent withdrawn"),

@@ -214,6 +214,12 @@ def test_every_sheet_is_read_or_reported_and_hidden_rows_are_rejected(tmp_path: 
     assert {sheet["sheet"] for sheet in consents.skipped} == {"Отказы", "Старое", "Памятка"}
 
 
+def test_hidden_rows_and_errors_of_an_xls_workbook_are_found() -> None:
+    consents = read_consents(Path(__file__).with_name("hidden_row.xls"))
+    assert [(row["line"], row["consent"]["text"]) for row in consents.rows] == [(3, "№ 1"), (5, "#N/A")]
+    assert [row["line"] for row in consents.rejected_rows] == [4]
+
+
 def test_filtered_rows_of_an_opendocument_workbook_are_rejected(tmp_path: Path) -> None:
     def row(values: list[str], attributes: str = "") -> str:
         cell = '<table:table-cell office:value-type="string"><text:p>{}</text:p></table:table-cell>'

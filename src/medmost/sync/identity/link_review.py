@@ -49,6 +49,7 @@ from medmost.sync.pairs.unit_of_work import UnitOfWork
 SUSPENDED: Final = "MM-LINK-SUSPENDED"
 NEEDS_CONSENT: Final = "MM-LINK-AGE"
 CONSENT_EXPIRED: Final = "MM-LINK-EXPIRED"
+_END_CODES: Final = {Suspension.EXPIRED: CONSENT_EXPIRED, Suspension.WITHDRAWN: "MM-LINK-WITHDRAWN"}
 POLICY_DROPPED: Final = "MM-LINK-POLICY-DROPPED"
 _NEEDS_OPERATOR: Final = frozenset({Suspension.OTHER_PERSON, Suspension.DECEASED, Suspension.UNVERIFIED})
 """Suspensions that remain after their cause is gone, because records may have been misfiled meanwhile."""
@@ -138,9 +139,9 @@ class LinkReview:
             "ended" if new.id in self._ended else new.suspension or ("resumed" if old.suspension else "moved")
         )
         self.work.add_journal_note("links", f"{new.id} {result}")
-        if new.suspension not in (None, old.suspension):
+        if new.suspension is not None and new.suspension != old.suspension:
             code = NEEDS_CONSENT if new.suspension in AGE_SUSPENSIONS else SUSPENDED
-            code = CONSENT_EXPIRED if new.suspension == Suspension.EXPIRED else code
+            code = _END_CODES.get(new.suspension, code)
             self.work.emit_event("link", "", POLICY, code, subject=new.id)
             if new.suspension == Suspension.IDENTITY_CHANGED:  # one review covers the link and its policy
                 self.work.drop_event("link", "", POLICY, NUMBER_REUSED)

@@ -12,6 +12,7 @@ from enum import Enum, auto
 from medmost.domain.consent import (
     AGE_SUSPENSIONS,
     ENDING_SUSPENSIONS,
+    WITHDRAWAL_DAY,
     AgeLimits,
     Suspension,
     age,
@@ -158,7 +159,9 @@ def _consent_by_link(work: WorkingSet, patient: bytes | None, viewer: Person | N
 
 
 def expiry_of(link: StoredLink, limits: AgeLimits, now: float) -> Suspension | None:
-    """Return why its term or the patient's age invalidates the consent of a link, or None."""
+    """Return why a listed withdrawal, its term or the patient's age invalidates a link's consent, or None."""
+    if WITHDRAWAL_DAY in link.consent:
+        return Suspension.WITHDRAWN
     if has_expired(link.consent, now):
         return Suspension.EXPIRED
     if link.holder is None or link.holder.birth_date is None:

@@ -19,6 +19,7 @@ POLICY_STATE_LABELS: Final = Choices(
         "too_young": CitizenLabel("a representative's consent is required"),
         "unmatched": CitizenLabel("linked, records not shown"),
         "unverified": CitizenLabel("not verified by Gosuslugi"),
+        "withdrawn": CitizenLabel("the consent was withdrawn"),
     }
 )
 
@@ -32,6 +33,10 @@ POLICY_HELP_LABELS: Final = Choices(
         ),
         "expired": CitizenLabel(
             "The consent has expired, so sending has stopped. To resume it, consent again."
+        ),
+        "withdrawn": CitizenLabel(
+            "The clinic has recorded the withdrawal of the paper consent, so sending has stopped. To resume "
+            "it, consent again."
         ),
         "own_consent": CitizenLabel("This person manages their consent from their own Gosuslugi account."),
         "free": CitizenLabel("The policy is not linked, so no medical records are shown here."),

@@ -229,6 +229,7 @@ def _obstacle(work: WorkingSet, number: str, link: StoredLink, viewer: Person | 
         Suspension.REPRESENTATION_ENDED: "ended",
         Suspension.UNDERAGE: "too_young",
         Suspension.EXPIRED: "expired",
+        Suspension.WITHDRAWN: "withdrawn",
         None: "suspended",
     }
     return reasons[expiry_of(link, work.context.ages, work.now)]

@@ -77,7 +77,7 @@ def choices_of(choices: list[PolicyChoice], lang: Lang, terms: Terms) -> list[Ch
             withdrawable=choice.link is not None,
             renewable=choice.of_age
             and not choice.concealed
-            and choice.obstacle in ("ended", "too_young", "expired"),
+            and choice.obstacle in ("ended", "too_young", "expired", "withdrawn"),
             since=moscow_time(choice.link.created_at, lang) if choice.link else "",
             paper=bool(choice.link and choice.link.consent.get("by") == "esia"),
             unnamed=_unnamed(terms, choice.link.scope) if choice.link else "",

@@ -98,4 +98,4 @@ async def link(ports: Ports, data: JSONBody[PaperLinks]) -> Linked:
     withdrawals = ListedWithdrawals()
     for row in rows:
         withdrawals.collect(row)
-    return await ports.run(ImportLinks([withdrawals.apply(row) for row in rows]))
+    return await ports.run(ImportLinks(list(withdrawals.import_rows(rows))))

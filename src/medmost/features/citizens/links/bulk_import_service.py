@@ -43,6 +43,7 @@ from medmost.features.citizens.links.row_dates import (
     ExpiredConsent,
     account_of,
     cell,
+    states_withdrawal,
     withdrawn_in_line,
 )
 from medmost.features.citizens.links.row_validation import (
@@ -56,6 +57,7 @@ from medmost.features.citizens.links.row_validation import (
 )
 from medmost.features.citizens.links.schemas import ImportLinks, Linked, RejectedRow
 from medmost.features.citizens.links.service import masked
+from medmost.features.citizens.links.withdrawn_papers import withdraw_links
 from medmost.features.common.service import append_journal_entry
 from medmost.operations.progress import Progress
 from medmost.store.history import journal
@@ -84,6 +86,7 @@ async def import_links(app: App, request: ImportLinks, progress: Progress) -> Li
     unchecked: dict[int, Refused] = {}
     early: list[ConsentRow] = []
     progress("links", 0, len(rows))
+    withdrawn = await _apply_withdrawals(app, request)  # first, because a newer row may replace their links
     for start in range(0, len(rows), LINK_BATCH):
         part = rows[start : start + LINK_BATCH]
         valid, rejected = _read(app, part, start)
@@ -128,6 +131,7 @@ async def import_links(app: App, request: ImportLinks, progress: Progress) -> Li
     if total.linked and not app.engine.running and request.deliver:
         await app.engine.run_until_idle()
     await _compare_with_links(app, request, total)
+    total.rejected |= withdrawn
     rejected_rows = [
         _rejected_row(row_number, rows[row_number - 1], error)
         for row_number, error in sorted(total.rejected.items())
@@ -152,6 +156,26 @@ async def import_links(app: App, request: ImportLinks, progress: Progress) -> Li
         would_link=would_link,
         unchecked=unchecked_rows,
     )
+
+
+async def _apply_withdrawals(app: App, request: ImportLinks) -> dict[int, Refused]:
+    """Suspend the links whose papers the rows withdraw, and return the errors that name these links."""
+    rows = [
+        (number, row)
+        for number, row in enumerate(request.rows, 1)
+        if states_withdrawal(row) and row.get("explicit") is not True
+    ]
+    run = app.database.read if request.dry_run else app.database.write
+    message = _("the list shows this consent as withdrawn, so the import suspends link {id}")
+    errors: dict[int, Refused] = {}
+    for start in range(0, len(rows), LINK_BATCH):
+        batch = dict(rows[start : start + LINK_BATCH])
+        ids = await run(partial(withdraw_links, app=app, rows=batch, request=request))
+        errors |= {
+            number: rejection(NOT_IN_EFFECT, message.format(id=id_), "withdrawn_on")
+            for number, id_ in ids.items()
+        }
+    return errors
 
 
 def _batches(rows: Sequence[ConsentRow]) -> list[Sequence[ConsentRow]]:
@@ -443,6 +467,8 @@ def _read(app: App, rows: list[dict[str, Any]], before: int) -> tuple[list[Conse
     rejected = {}
     day = today(app)
     for row_number, row in enumerate(rows, before + 1):
+        if row.get("only_withdraws"):
+            continue
         try:
             valid.append(read_row(row_number, row, day))
         except Refused as error:

@@ -76,14 +76,16 @@ def import_(
     """
     from medmost.features.citizens.links.consent_file import read_consents
     from medmost.features.citizens.links.consent_wording import count_statuses, count_wordings
-    from medmost.features.citizens.links.row_dates import AMBIGUOUS_COLUMN
 
     with show_progress("file"):
         consents = read_consents(file)
     ignored_columns(consents.unknown)
     for header in consents.ambiguous:
-        message = _("{advice}. Until then, its dates do not end any link")
-        err.print(localized(message.format(advice=AMBIGUOUS_COLUMN.format(header=header))), markup=False)
+        message = _(
+            'The column "{header}" is read as the term of the consent. If it refers to the policy, rename it '
+            "to «Срок действия полиса»"
+        )
+        err.print(localized(message.format(header=header)), markup=False)
     short_rows(consents.short)
     report: dict[str, Any] = {"skipped_sheets": consents.skipped} if consents.skipped else {}
     for sheet in consents.skipped:
@@ -99,7 +101,7 @@ def import_(
             report["statuses"] = statuses
     _link(
         config,
-        map(consents.withdrawals.apply, consents.rows),
+        consents.withdrawals.import_rows(consents.rows),
         rejected_rows=consents.rejected_rows,
         json=json,
         again=True,

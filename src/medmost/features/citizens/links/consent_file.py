@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 import zlib
 from collections.abc import Iterator, Sequence
+from contextlib import suppress
 from difflib import get_close_matches
 from itertools import chain, pairwise
 from pathlib import Path
@@ -139,7 +140,7 @@ class ConsentList(msgspec.Struct, frozen=True):
     skipped: list[dict[str, str]] = []
     """Sheets that were not read: `sheet`, and the reason in `ru` and `en`."""
     ambiguous: list[str] = []
-    """The headers of term columns that can also refer to the policy."""
+    """The headers of term columns that are applied although they can also refer to the policy."""
     withdrawals: ListedWithdrawals = msgspec.field(default_factory=ListedWithdrawals)
     """The withdrawals in the whole file, including those in hidden rows and on a sheet of withdrawals."""
 
@@ -174,10 +175,26 @@ def _consents_in(file: Path, table: Table) -> ConsentList:
     after_last = len(consents.rows) + len(consents.rejected_rows) + 1
     for other in denied:
         consents.skipped.append({"sheet": other.sheet, **_DENIED.as_dict()})
+    for other in (*denied, *_partial_tables(table, {other.sheet for other in tables})):
+        position = {
+            "row": after_last,
+            "sheet": other.sheet,
+            "on_withdrawal_sheet": is_withdrawal(other.sheet),
+        }
         for line in other.lines:
-            row = {"row": after_last, "line": line.number, "sheet": other.sheet} | _row(other, line)
-            consents.withdrawals.collect(row, withdrawn=is_withdrawal(other.sheet))
+            row = position | {"line": line.number} | _row(other, line)
+            consents.withdrawals.collect(row, is_imported=False)
     return consents
+
+
+def _partial_tables(first: Table, complete: set[str]) -> Iterator[Table]:
+    """Yield the visible sheets that lack a required column, but list withdrawals."""
+    for sheet in first.other_sheets:
+        if not sheet.hidden and sheet.name not in complete:
+            with suppress(TableError):
+                table = table_of(sheet, _column, ())
+                if is_withdrawal(sheet.name) or "withdrawn_on" in table.columns:
+                    yield table
 
 
 def _tables(first: Table, skipped: list[dict[str, str]]) -> list[Table]:
@@ -214,8 +231,6 @@ def _terms(table: Table, line: SheetRow, columns: list[TermColumn]) -> dict[str,
         text = column.text(line.cells)
         if column.position == table.columns.get("expires_on"):
             cells["expires_on"] = text
-        elif column.is_ambiguous:
-            cells.setdefault("ambiguous_terms", []).append([column.header, text])
         else:
             cells.setdefault("terms", []).append(text)
     return cells
@@ -226,7 +241,7 @@ def _add_rows(consents: ConsentList, table: Table, terms: list[TermColumn], shee
         assert line is not None
         position = {"row": len(consents.rows) + len(consents.rejected_rows) + 1, "line": line.number, **sheet}
         row = position | _row(table, line) | _terms(table, line, terms)
-        consents.withdrawals.collect(row)
+        consents.withdrawals.collect(row, is_imported=not line.hidden)
         if line.hidden:
             consents.rejected_rows.append(position | _rejected(table, line, _HIDDEN))
             continue

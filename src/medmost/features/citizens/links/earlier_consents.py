@@ -9,7 +9,7 @@ import msgspec
 from msgspec.structs import replace
 
 from medmost.crypto.cipher import Cipher
-from medmost.domain.consent import LAST_DAY, SIGNING_DAY, has_term, moscow_date
+from medmost.domain.consent import LAST_DAY, SIGNING_DAY, WITHDRAWAL_DAY, has_term, moscow_date
 from medmost.domain.consent_papers import EXPLICIT, PREVIOUS, paper_key, without_added_keys
 from medmost.domain.errors import Refused
 from medmost.features.citizens.links.create import has_paper
@@ -117,6 +117,8 @@ def with_listed_dates(link: StoredLink, row: ConsentRow) -> dict[str, Any]:
     signed_before = stored.get(SIGNING_DAY, "")
     if stored.get("by") == "esia" or "" < signed < signed_before:
         return stored  # a newer consent has replaced the listed one
+    if WITHDRAWAL_DAY in stored:  # an older copy of the list must not restore the consent
+        return renewed(stored, listed) if signed > stored[WITHDRAWAL_DAY] else stored
     if PREVIOUS in stored and without_added_keys(stored) != without_added_keys(listed):
         return renewed(stored, listed) if is_later(listed, stored, link.created_at) else stored
     stored = {key: value for key, value in stored.items() if (key, value) not in row.misread.items()}

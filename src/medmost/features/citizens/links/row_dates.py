@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import unicodedata
+from collections.abc import Iterable, Iterator
 from datetime import date
+from itertools import chain
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from medmost.domain.consent import LAST_DAY, SIGNING_DAY, UNTIL_AGE
@@ -17,7 +19,6 @@ from medmost.features.citizens.links.consent_wording import (
     is_denial,
     is_withdrawal,
 )
-from medmost.translation import Message, verbatim
 from medmost.translation import gettext as _
 
 if TYPE_CHECKING:
@@ -28,10 +29,6 @@ OUTSIDE_PERIOD: Final = _("the consent has expired or has not started yet")
 _UNREADABLE_TERM: Final = _(
     "the term cannot be read: write a last day as DD.MM.YYYY, a duration such as «5 лет» or "
     "«5 лет с 20.09.2026», «до совершеннолетия» or «бессрочно»"
-)
-AMBIGUOUS_COLUMN: Final = _(
-    'The column "{header}" can refer to the consent or to the policy: rename it to «Срок действия согласия» '
-    "or «Срок действия полиса»"
 )
 Row = dict[str, Any]
 
@@ -78,7 +75,7 @@ def listed_consent(row: Row, today: date) -> ListedConsent:
     text = read_period(wording(consent))
     start = paper_day(consent)
     periods = [("consent", text), ("expires_on", read_period(cell(row, "expires_on"), is_term=True))]
-    periods += [("expires_on", period) for period in _other_terms(row, start, today)]
+    periods += [("expires_on", read_period(term, is_term=True)) for term in row.get("terms") or ()]
     periods.append(("status", read_period(status)))
     for field, period in periods:
         if error := _term_error(period, start, field):
@@ -106,8 +103,6 @@ def misread_terms(row: Row, consent: dict[str, Any]) -> dict[str, Any]:
 
     columns = [cell(row, "expires_on"), *(row.get("terms") or ())]
     periods = [misread_period(text, is_term=True) for text in columns]
-    ambiguous = (misread_period(text, is_term=True) for __, text in row.get("ambiguous_terms") or ())
-    periods += [period for period in ambiguous if period.needs_start or period.until_age]
     periods.append(misread_period(wording(consent)))
     start = paper_day(consent)
     terms = {
@@ -138,32 +133,26 @@ def _term_error(period: Period, start: date | None, field: str) -> Refused | Non
     return None
 
 
-def _other_terms(row: Row, start: date | None, today: date) -> list[Period]:
-    """Read the row's additional term columns.
-
-    A date that may be the policy's never becomes the consent's last day, but it rejects the row if it has
-    passed. A policy has no duration, so that is always the consent's.
-    """
-    from medmost.domain.consent_periods import read_period  # slow to import
-
-    periods = [read_period(text, is_term=True) for text in row.get("terms") or ()]
-    for header, text in row.get("ambiguous_terms") or ():
-        period = read_period(text, is_term=True)
-        if period.needs_start or period.until_age:
-            periods.append(period)
-        elif period.is_unreadable or not period.includes(today, start):
-            reason = _UNREADABLE_TERM if period.is_unreadable else _("the term does not include today")
-            raise Refused(NOT_IN_EFFECT, _with_advice(reason, header), field="expires_on")
-    return periods
-
-
-def _with_advice(reason: Message, header: str) -> Message:
-    return verbatim("{reason}. {advice}").format(reason=reason, advice=AMBIGUOUS_COLUMN.format(header=header))
-
-
 def withdrawn_in_line(line: str) -> Refused:
     message = _("line {line} shows that this patient withdrew, and this consent is not newer")
     return Refused(NOT_IN_EFFECT, message.format(line=line), field="consent")
+
+
+def states_withdrawal(row: Row) -> bool:
+    """Return whether a row's date column, status, consent cell or sheet says that the patient withdrew."""
+    texts = (cell(row, "status"), wording(row.get("consent") or {}))
+    has_date = not states_no_date(cell(row, "withdrawn_on"))
+    return has_date or row.get("on_withdrawal_sheet") is True or any(map(is_withdrawal, texts))
+
+
+def withdrawal_day(row: Row) -> date | None:
+    """Return the day of the withdrawal that a row states, or None if it is unknown."""
+    consent = row.get("consent") or {}
+    column = cell(row, "withdrawn_on")
+    column = "" if states_no_date(column) else column
+    texts = [text for text in (cell(row, "status"), wording(consent)) if is_withdrawal(text)]
+    day = latest_date(column) or latest_date(" ".join(texts))
+    return None if not column and day == signing_day(consent) else day  # the text may date only the consent
 
 
 class _Withdrawal(NamedTuple):
@@ -179,23 +168,36 @@ class ListedWithdrawals:
 
     def __init__(self) -> None:
         self._by_patient: dict[tuple[str, str], list[_Withdrawal]] = {}
+        self._outside_rows: list[Row] = []
 
-    def collect(self, row: Row, *, withdrawn: bool = False) -> None:
-        """Record the row if it states a withdrawal, or if `withdrawn` is true."""
-        consent = row.get("consent") or {}
-        column = cell(row, "withdrawn_on")
-        texts = [text for text in (cell(row, "status"), wording(consent)) if is_withdrawal(text)]
-        if not (withdrawn or texts) and states_no_date(column):
+    def collect(self, row: Row, *, is_imported: bool = True) -> None:
+        """Record the row if it states a withdrawal. A hidden row, for example, is not imported."""
+        if not (states_withdrawal(row) and _identifiers(row)):
             return
-        column = "" if states_no_date(column) else column
-        day = latest_date(column) or latest_date(" ".join(texts))
-        if not column and day == signing_day(consent):
-            day = None  # the text dates only the consent
+        if not is_imported:
+            self._outside_rows.append(row | {"only_withdraws": True})
+        consent = row.get("consent") or {}
+        day = withdrawal_day(row)
         line = f"{row.get('line') or row['row']}" + (f" ({row['sheet']})" if "sheet" in row else "")
         for patient in _identifiers(row):
             self._by_patient.setdefault(patient, []).append(
                 _Withdrawal(row["row"], line, day, paper_key(consent), _policy_number(row))
             )
+
+    def import_rows(self, rows: Iterable[Row]) -> Iterator[Row]:
+        """Yield the withdrawals outside `rows`, and then the rows. `rows` is iterated twice.
+
+        Each withdrawal lists the texts of the patient's rows that it does not cancel, in `newer_consents`.
+        """
+        newer: dict[tuple[str, str], list[str]] = {}
+        for row in rows if self._by_patient else ():
+            withdrawn = [patient for patient in _identifiers(row) if patient in self._by_patient]
+            if withdrawn and not states_withdrawal(row) and "withdrawn_in" not in self.apply(row):
+                for patient in withdrawn:
+                    newer.setdefault(patient, []).append(wording(row.get("consent") or {}))
+        for row in chain(self._outside_rows, map(self.apply, rows)):
+            texts = newer.get(_identifiers(row)[-1]) if newer and _identifiers(row) else None
+            yield row | {"newer_consents": texts} if texts else row
 
     def apply(self, row: Row) -> Row:
         """Return the row, with the line of a withdrawal that cancels it in `withdrawn_in`.

@@ -25,6 +25,7 @@ _CERTIFICATE_EXPIRY: Final = {
 }
 _LINK_CAUSES: Final = {
     "MM-LINK-EXPIRED": NotificationText("The consents have expired, so new ones are required"),
+    "MM-LINK-WITHDRAWN": NotificationText("An imported list shows that the consents were withdrawn"),
     "MM-LINK-AGE": NotificationText("The patients' age requires the consent of another person"),
     "": NotificationText("A policy describes another person or was deleted, or a death was reported"),
 }

@@ -203,12 +203,6 @@ async def test_list_that_shows_a_consent_as_ended_does_not_link(clinic: Clinic, 
         assert await links_with(*valid), valid
 
 
-async def test_withdrawn_row_names_the_link_that_is_still_active(clinic: Clinic) -> None:
-    await run_import(clinic, row("да"))
-    (rejected,) = (await run_import(clinic, row("да", withdrawn_on="18.11.2026"))).refused
-    assert "as withdrawn. Link 1 of this account is still active" in rejected.en
-
-
 def test_unknown_column_about_withdrawals_is_not_ignored(tmp_path: Path) -> None:
     (tmp_path / "list.csv").write_text(f"ЕСИА;Полис;Согласие;Когда отозвал\n1;{FIRST};да;вчера")
     with pytest.raises(Fatal, match="looks like withdrawn_on"):

@@ -120,13 +120,13 @@ async def test_unreadable_term_is_rejected(clinic: Clinic, file: Path, cells: st
     assert advice in rejected.en
 
 
-async def test_date_that_may_be_the_policys_rejects_but_ends_no_link(clinic: Clinic, file: Path) -> None:
-    (rejected,) = (await run_import(clinic, file, "Действителен до", f"{MOTHER};№ 1;01.01.2026")).refused
-    assert "«Срок действия полиса»" in rejected.en
+async def test_date_that_may_be_the_policys_ends_the_link(clinic: Clinic, file: Path) -> None:
+    assert (await run_import(clinic, file, "Действителен до", f"{MOTHER};№ 1;01.01.2026")).refused
     assert read_consents(file).ambiguous == ["Действителен до"]
     assert (await run_import(clinic, file, "Действителен до", f"{MOTHER};№ 1;01.01.2027")).linked
-    await run_import(clinic, file, "Действителен до", f"{MOTHER};№ 1;01.01.2026")
-    assert "last_day" not in (await clinic.stored()).consent
+    assert (await clinic.stored()).consent["last_day"] == "2027-01-01"
+    clinic.clock.at += 45 * DAY
+    assert not await clinic.sends(MOTHER, "late")
 
 
 @pytest.mark.parametrize(

@@ -1,0 +1,163 @@
+"""A withdrawal in a list suspends the link that the withdrawn paper has created."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator
+from pathlib import Path
+
+import pytest
+from xlsxwriter import Workbook
+
+from medmost.domain.consent import Suspension
+from medmost.features.citizens.links.bulk_import_service import import_links
+from medmost.features.citizens.links.consent_file import read_consents
+from medmost.features.citizens.links.schemas import ImportLinks, Linked
+from support.memory.app import ManualClock, memory_env
+from support.memory.clinic import ANNA, FIRST, Clinic
+
+HEADER = ["ЕСИА", "Полис", "Согласие", "Дата подписания", "Дата отзыва", "Статус"]
+
+
+class Register:
+    """A clinic's list for one patient. A line has the cells from «Согласие» on, separated by semicolons."""
+
+    def __init__(self, clinic: Clinic, folder: Path) -> None:
+        self.clinic = clinic
+        self.file = folder / "list.xlsx"
+
+    async def load(
+        self,
+        *lines: str,
+        hidden: bool = False,
+        sheets: dict[str, list[list[str]]] | None = None,
+        dry_run: bool = False,
+    ) -> Linked:
+        rows = [HEADER, *(["1", FIRST, *line.split(";")] for line in lines)]
+        with Workbook(self.file, {"in_memory": True}) as book:
+            for name, cells in ({"Согласия": rows} | (sheets or {})).items():
+                sheet = book.add_worksheet(name)
+                sheet.set_row(1, options={"hidden": hidden})
+                for number, row in enumerate(cells):
+                    sheet.write_row(number, 0, row)
+        consents = read_consents(self.file)
+        request = ImportLinks(
+            list(consents.withdrawals.import_rows(consents.rows)), again=True, dry_run=dry_run
+        )
+        self.clinic.clock.at += 1
+        return await import_links(self.clinic.app, request, lambda *_: None)
+
+    async def suspension(self, link: int = 1) -> Suspension | None:
+        return (await self.clinic.stored(link)).suspension
+
+
+@pytest.fixture
+async def register(tmp_path: Path) -> AsyncIterator[Register]:
+    """A clinic on November 18, 2026."""
+    clock = ManualClock()
+    async with memory_env(tmp_path, clock=clock) as env:
+        clinic = Clinic(env, clock)
+        await clinic.register(FIRST, ANNA)
+        yield Register(clinic, tmp_path)
+
+
+async def test_withdrawal_stops_sending_and_an_old_list_does_not_undo_it(register: Register) -> None:
+    clinic = register.clinic
+    await register.load("№ 17;01.03.2026")
+    (forecast,) = (await register.load("№ 17;01.03.2026;10.11.2026", dry_run=True)).refused
+    assert await clinic.sends(FIRST, "before")
+    (rejected,) = (await register.load("№ 17;01.03.2026;10.11.2026")).refused
+    assert rejected == forecast
+    assert rejected.en.endswith("the import suspends link 1")
+    assert (await clinic.choice(ANNA, FIRST)).obstacle == "withdrawn"
+    for old in ("№ 17;01.03.2026", "№ 17;09.11.2026", "№ 18;09.11.2026", "бланк 17"):
+        assert (await register.load(old)).refused, old
+    assert not await clinic.sends(FIRST, "after")
+    await clinic.link(FIRST, consent={"by": "esia"}, proven=True)
+    await register.load("№ 17;01.03.2026;10.11.2026")
+    assert await clinic.sends(FIRST, "online")
+
+
+@pytest.mark.parametrize(
+    ("before", "after"),
+    [
+        ("да", ["да;;+"]),
+        ("да", ["да;;01.11.2026"]),
+        ("№ 17", ["№ 17;;;отозвано"]),
+        ("№ 17", ["№ 17 отозвано 01.11.2026"]),
+        ("№ 17", ["отозвано"]),
+        ("№ 17", ["№ 17", "отказ"]),
+        ("№ 17 от 01.03.2026", ["отозвано 01.11.2026"]),
+        ("№ 17;01.03.2026", ["№ 18;01.04.2026;;отозвано"]),
+    ],
+)
+async def test_withdrawal_in_any_cell_suspends_the_link(
+    register: Register, before: str, after: list[str]
+) -> None:
+    await register.load(before)
+    await register.load(*after)
+    assert await register.suspension() is Suspension.WITHDRAWN
+
+
+async def test_hidden_withdrawal_counts(register: Register) -> None:
+    await register.load("№ 17")
+    await register.load("№ 17;;01.11.2026", hidden=True)
+    assert await register.suspension() is Suspension.WITHDRAWN
+
+
+@pytest.mark.parametrize(
+    ("name", "cells", "expected"),
+    [
+        ("Отозванные", [HEADER[:3], ["1", FIRST, "№ 17"]], Suspension.WITHDRAWN),
+        ("Отзывы", [["Полис"], [FIRST]], Suspension.WITHDRAWN),
+        ("Лист2", [["ЕСИА", "Дата отзыва"], ["1", "18.11.2026"]], Suspension.WITHDRAWN),
+        ("Отозванные", [HEADER[:3], ["2", FIRST, "№ 17"]], None),
+        ("Приёмы", [["Полис", "Статус"], [FIRST, "отменено"]], None),
+    ],
+)
+async def test_withdrawal_on_another_sheet(
+    register: Register, name: str, cells: list[list[str]], expected: Suspension | None
+) -> None:
+    await register.load("№ 17")
+    await register.load("№ 17", sheets={name: cells})
+    assert await register.suspension() is expected
+
+
+@pytest.mark.parametrize(
+    ("before", "after"),
+    [
+        ("№ 18;05.11.2026", ["№ 17;;01.11.2026"]),
+        ("да;05.11.2026", ["да;01.03.2026;10.11.2026"]),
+        ("№ 18", ["№ 17;;;отозвано"]),
+        ("№ 18", ["отозвано 01.11.2026"]),
+        ("№ 18", ["отозвано", "№ 18"]),
+        ("№ 18", ["№ 18;;нет;не отозвано"]),
+    ],
+)
+async def test_newer_consent_stays(register: Register, before: str, after: list[str]) -> None:
+    await register.load(before)
+    await register.load(*after)
+    assert await register.suspension() is None
+
+
+async def test_online_consent_stays(register: Register) -> None:
+    await register.clinic.link(FIRST, consent={"by": "esia"}, proven=True)
+    (rejected,) = (await register.load("отозвано")).refused
+    assert "Link 1 of this account is still active" in rejected.en
+
+
+@pytest.mark.parametrize(
+    ("old", "withdrawn", "new"),
+    [
+        ("№ 17", "отозвано", "№ 18"),
+        ("да;01.03.2026", "да;01.03.2026;01.11.2026", "да;05.11.2026"),
+        ("№ 17;01.03.2026", "№ 17;01.03.2026;;отозвано", "№ 18;05.11.2026"),
+    ],
+)
+async def test_new_paper_resumes_sending_although_the_list_keeps_the_withdrawal(
+    register: Register, old: str, withdrawn: str, new: str
+) -> None:
+    await register.load(old)
+    await register.load(withdrawn)
+    assert len((await register.load(withdrawn, new)).refused) == 1
+    await register.load(withdrawn)
+    assert await register.clinic.sends(FIRST, "again")

@@ -19,7 +19,7 @@ Opener = Callable[[], IO[bytes]]
 """A function that opens the file at its start."""
 
 _DELIMITERS: Final = (";", ",", "\t", "|")
-_ENCODINGS: Final = ("utf-8", "utf-8-sig", "utf-16", "utf-16-le", "utf-16-be", "utf-32", "cp1251")
+_ENCODINGS: Final = ("ascii", "utf-8", "utf-8-sig", "utf-16", "utf-16-le", "utf-16-be", "utf-32", "cp1251")
 _CONTROL: Final = re.compile(r"[\x00-\x08\x0b\x0e-\x1f]")
 _CONTROL_BYTE: Final = re.compile(_CONTROL.pattern.encode())
 _CONTROLS_OF_TEXT: Final = 0.05
@@ -60,8 +60,8 @@ def _encoding(open_file: Opener) -> str:
         sample = cleaned  # for a few stray ones, chardet would take a short text for binary data
     # Many short texts in Windows-1251, such as «мг», are plausible in the DOS code page too.
     encodings = (*_ENCODINGS, "cp866") if garbled_line(sample.decode("cp1251", "replace")) else _ENCODINGS
-    encoding = chardet.detect(sample, max_bytes=MB, include_encodings=encodings)["encoding"]
-    if encoding is None:
+    detected = chardet.detect(sample, max_bytes=MB, include_encodings=encodings, no_match_encoding="cp1251")
+    if (encoding := detected["encoding"]) is None:
         raise no_table()
     if not encoding.lower().startswith("utf") and (line := garbled_line(sample.decode(encoding, "replace"))):
         raise TableError(GARBLED, skipped_lines + line)

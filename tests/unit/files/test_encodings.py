@@ -28,6 +28,11 @@ def test_table_with_one_row_is_read(encoding: str) -> None:
     assert decoded("code;title\n17;\x00да".encode(encoding)) == "code;title\n17; да"
 
 
+@pytest.mark.parametrize("text", ["o", "1;2\n3;4\n", "[[]]", "1;№\n", "1;°\n"])
+def test_text_without_words_is_read(text: str) -> None:
+    assert decoded(text.encode("cp1251")) == decoded(text.encode()) == text
+
+
 def test_encoding_is_detected_after_a_megabyte_without_russian_text() -> None:
     table = "17;1\n" * 300_000 + "18;мг\n"
     assert decoded(table.encode("cp1251")) == table

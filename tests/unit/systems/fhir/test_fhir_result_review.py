@@ -3,10 +3,13 @@
 from __future__ import annotations
 
 from contextlib import asynccontextmanager
+from functools import partial
+from unittest.mock import AsyncMock
 
 import pytest
 
 from medmost.domain.record import Side
+from medmost.domain.rollout.stages import Stage
 from medmost.domain.states import DocumentState
 from medmost.features.daily_work.status.collect import current_status
 from medmost.features.daily_work.status.schemas import is_in_sync
@@ -16,7 +19,8 @@ from medmost.features.federal.documents.schemas import ListDisclosed
 from medmost.mapping.load import with_in_person_services
 from medmost.store import settings
 from medmost.store.channels import documents
-from medmost.store.controls import result_review, safety_stops
+from medmost.store.controls import result_review, safety_stops, stages
+from medmost.sync.rereads import current_versions
 from medmost.sync.rereads.promises import stated_times
 from medmost.sync.rereads.verification import Verification
 from medmost.upgrades.result_review import ResultReview
@@ -166,6 +170,37 @@ async def test_copies_without_a_consent_are_withdrawn_only_if_they_disclose(tmp_
         assert await (await upgrade()).run_for_command() is None
         await app.synchronize()
         assert sorted(copies(app)) == ["own", "r"]
+
+
+async def test_failed_read_of_a_copy_without_values_is_repeated(tmp_path, monkeypatch) -> None:
+    # As if another patient's record were readable, which rules out an outage.
+    monkeypatch.setattr(current_versions, "require_witness", AsyncMock(return_value=None))
+    clinic = clinic_with("panel")
+    async with released(clinic, tmp_path) as (app, upgrade):
+        await withdraw_consent(app)
+        await app.synchronize()
+        review = await upgrade()
+        server = clinic.server
+        server.before = lambda request: (
+            server.reject(403, "no") if "panel" in f"{request.url} {request.body}" else None
+        )
+        assert await review.run_for_command() is None
+        assert await progress(app) is not None
+        server.before = lambda _: None
+        app.context.clock.skipped_seconds += 3600
+        await review.run_for_command()
+        await app.synchronize()
+        assert (sorted(copies(app)), await progress(app)) == (["r"], None)
+
+
+async def test_review_reads_nothing_while_results_are_stopped(tmp_path) -> None:
+    clinic = clinic_with("shared")
+    async with released(clinic, tmp_path) as (app, upgrade):
+        review = await upgrade()
+        for stage, is_read in ((Stage.STOPPED, False), (Stage.FULL, True)):
+            await app.database.write(partial(stages.set_stage, kind="result", stage=stage))
+            await review.run_for_command()
+            assert (bool(clinic.server.requested_urls), await progress(app) is None) == (is_read, is_read)
 
 
 async def test_note_on_a_shared_specimen_is_never_a_correction(tmp_path) -> None:

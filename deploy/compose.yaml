@@ -47,7 +47,7 @@ services:
       interval: 15s
       timeout: 6s
       retries: 4
-      start_period: 60s
+      start_period: 24h # an upgrade can take long; the period ends with the first successful check
 
   deliver:
     <<: *medmost

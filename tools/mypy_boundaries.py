@@ -16,7 +16,7 @@ from mypy.plugin import AttributeContext, FunctionContext, Plugin
 from mypy.types import Type
 
 BOUNDARY = ErrorCode("engine-boundary", "Use the engine's reasons and plans", "medmost")
-ENGINE = {"domain", "store", "sync"}
+ENGINE = {"domain", "store", "sync", "upgrades"}
 PAIR_FLAGS = "hold holds owner_unclear misplaced disowned disputed superseded retraction rejection may_follow"
 FLAGS = {
     "medmost.domain.record.SideState.restricted",

@@ -24,9 +24,8 @@ from medmost.store.channels import bookings
 from medmost.store.controls import mapping_versions
 from medmost.store.leader import SoleProcess
 from medmost.sync.engine.housekeeping import run_housekeeping
-from medmost.sync.pairs.clinics import POSITION_SETTING, index_next_batch
 from medmost.sync.remapping import remap
-from medmost.sync.rereads import leftover_values
+from medmost.upgrades import steps as upgrade_steps
 from medmost_demo.channel_activity import book_visit, cancel_visit, complete_requests
 
 _EXPIRE_SLOTS = (
@@ -99,10 +98,13 @@ def cases(city: Installation) -> Iterator[Case]:
     is_booked = partial(database.read, partial(bookings.is_booked_by_medmost, pair=LAST_COPY))
     yield case("search for a forwarded booking", Phase.READS, is_booked)
     upgrade_passes = {
-        POSITION_SETTING: partial(database.write, partial(index_next_batch, context=context)),
-        leftover_values.POSITION: partial(
-            database.write, partial(leftover_values.clean_next_batch, context=context)
-        ),
+        **{
+            step.setting: partial(
+                database.write, partial(upgrade_steps.run_batch, context=context, step=step)
+            )
+            for step in upgrade_steps.STEPS
+            if step.setting != "upgrade.listed_clinics"  # it lists all documents, but only once after 0.1.0
+        },
         wrong_units.SETTING: partial(city.operate, "documents.check", limit=1),
     }
     for name, run in upgrade_passes.items():

@@ -12,6 +12,7 @@ from drills.outside_parts import FERZL, FailingSite, federal_only, is_write
 from medmost.domain.routes import BOOKINGS
 from medmost.store import settings
 from medmost.store.history import events, incidents, streaks
+from support.memory.upgrades import run_step
 
 
 def drill(services=""):
@@ -260,6 +261,7 @@ def test_sign_in_incident_of_an_earlier_release_continues_and_expires(tmp_path):
 
     with FailingSite.create(tmp_path) as site:
         site.run(lambda: site.app.database.write(store))
+        site.run(lambda: run_step(site.app, "upgrade.route_streaks"))
         for days, expected in ((0, ["sign-in"]), (2.9, ["sign-in"]), (0.1, [])):
             site.loop.jump(days * DAY)
             assert site.run(stalled_routes, as_service=True) == expected

@@ -15,12 +15,11 @@ from medmost.features.daily_work.notifications.forwarding import forward_events
 from medmost.features.daily_work.status.collect import stalled_routes
 from medmost.features.daily_work.status.route_monitor import review_routes
 from medmost.server import job_runner
-from medmost.store import settings, timeouts
+from medmost.store import retention, settings, timeouts
 from medmost.store.backends.postgresql import PostgresqlDatabase
 from medmost.store.history import events, streaks
 from medmost.store.records import pairs
 from medmost.sync.outbound import deliver
-from medmost.sync.pairs.clinics import is_index_complete
 from medmost.web.responses import status_of
 from support.console.server import app_of
 from support.memory.app import mappings, memory_env
@@ -122,6 +121,8 @@ async def test_attempts_back_off_and_an_abandoned_streak_expires(env, tmp_path):
 async def test_engine_survives_timeouts_in_a_purge_a_poll_and_a_delivery(env, monkeypatch):
     monkeypatch.setattr(timeouts, "RESTART_SECONDS", 0.01)
     monkeypatch.setattr(pairs, "expired", time_out)
+    last_steps = []  # of housekeeping
+    monkeypatch.setattr(retention, "purge_checkpoints", lambda *_: last_steps.append(None))
     poller = env.engine.pollers[Side.EMIAS]
     run_cycle = poller._run_cycle
     apply_results = deliver.apply_results
@@ -140,7 +141,7 @@ async def test_engine_survives_timeouts_in_a_purge_a_poll_and_a_delivery(env, mo
         return (
             jobs == {"housekeeping.expired_pairs", "poll.emias.policy", "deliver.gosuslugi"}
             and await env.states(KIND) == {"level": 1}
-            and await env.database.read(is_index_complete)  # the last step of housekeeping
+            and bool(last_steps)
         )
 
     monkeypatch.setattr(poller, "_run_cycle", slow_policies)

@@ -15,7 +15,7 @@ import threading
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
-from typing import BinaryIO, Final
+from typing import BinaryIO
 
 import msgspec
 
@@ -26,12 +26,6 @@ from medmost.domain.errors import Fatal
 from medmost.files.access import inherit_owner, reason
 from medmost.translation import Message
 from medmost.translation import gettext as _
-
-MAX_LEGACY_BYTES: Final = 1_000_000
-"""A larger file in the previous format is converted when it is opened.
-
-A smaller one is converted by the next erasure, so that the previous release can still open it until then.
-"""
 
 
 class _LegacyFile(msgspec.Struct):
@@ -50,7 +44,7 @@ class PatientKeyFile:
 
     def __init__(self, path: Path, file: BinaryIO) -> None:
         self.path = path
-        self._legacy_image = _converted(file)
+        self._legacy_image = _converted(file)  # only for a read-only file, which cannot be rewritten
         tree = KeyTree(file if self._legacy_image is None else io.BytesIO(self._legacy_image))
         self.keys = PatientKeys(tree.name, self._open_tree, tree.secret(""))
         self.unsaved: Fatal | None = None
@@ -64,8 +58,7 @@ class PatientKeyFile:
             Fatal MM-KEY-PEOPLE: The file is corrupt or unreadable.
         """
         with suppress(OSError):  # a read-only file is converted in memory instead
-            if path.stat().st_size > MAX_LEGACY_BYTES:
-                _convert(path)
+            _convert(path)
         try:
             with _locked(path, exclusive=False) as file:
                 return cls(path, file)

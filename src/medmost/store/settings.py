@@ -3,17 +3,22 @@
 from __future__ import annotations
 
 import time
+from collections.abc import Sequence
 
 from medmost.crypto.cipher import Cipher
 from medmost.crypto.master_key import ServiceKey
 from medmost.store import key_ring
 from medmost.store.rows import put
-from medmost.store.transaction import Deferred, Transaction, lock_exclusive
+from medmost.store.transaction import Deferred, Transaction, lock_exclusive, query_in
 
 
 def setting(tx: Transaction, name: str) -> str | None:
     row = tx.execute("SELECT value FROM setting WHERE name = ?", (name,)).fetchone()
     return row[0] if row else None
+
+
+def by_names(tx: Transaction, names: Sequence[str]) -> dict[str, str]:
+    return dict(query_in(tx, "SELECT name, value FROM setting WHERE name IN (?…)", (), names))
 
 
 def set_setting(tx: Transaction, name: str, value: str) -> None:

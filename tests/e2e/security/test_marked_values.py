@@ -11,8 +11,10 @@ from pathlib import Path
 import pytest
 
 from medmost.auth.roles import Role
+from medmost.store import settings
 from medmost.store.backends.postgresql import PostgresqlDatabase
-from medmost.sync.rereads import leftover_values
+from medmost.upgrades import leftover_values
+from medmost.upgrades.runner import Upgrade
 from support.console.server import console_env
 from support.memory.systems import both_systems
 from support.paths import ROOT
@@ -97,10 +99,13 @@ async def test_upgrade_deletes_only_what_has_no_basis(
         env = server.backend
         left = {mark("withdrawn", "deleted"), mark("adult", "sampled"), mark("current", "refiled")}
         assert left <= await stored_marks(env)
-        assert await env.database.write(lambda tx: leftover_values.clean_next_batch(tx, env.context))
+        upgrade = Upgrade(env.context, env.database)
+        while await env.database.read(lambda tx: settings.setting(tx, "values.cleaned")) is None:
+            assert await upgrade.run_next_batch()
     async with console_env(released_folder, systems=systems) as server:
         patients = MarkedPatients(server)
         patients.skip((DAYS_LATER + 1) * 86_400)
+        await Upgrade(patients.env.context, patients.env.database).run_all()
         await patients.run_background_work()
         unchanged = {mark("current", state) for state in CLOSED_STATES if state != "refiled"}
         await assert_only(patients, REMAINING | unchanged)

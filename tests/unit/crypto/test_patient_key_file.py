@@ -55,7 +55,7 @@ def test_previous_format_yields_the_same_keys(tmp_path: Path, erased: int) -> No
     for count in (erased, erased + 1):
         assert is_recoverable(tmp_path, PATHS[erased])
         key_file.destroy(PATHS[:count])
-        assert path.read_bytes().startswith(MAGIC) == (count > erased or erased == 80)
+        assert path.read_bytes().startswith(MAGIC)
         expected = [None] * count + [*map(secret_at, PATHS[count:])]
         for keys in (key_file.keys, reopen(path).keys):
             assert [keys.key(patient, 0) for patient in PATIENTS] == expected

@@ -14,7 +14,6 @@ from medmost.domain.appointments.requests import (
     is_reopened,
     settle,
     settle_stored,
-    share_with_earlier_release,
 )
 from medmost.domain.appointments.table import Action, Flow
 from medmost.domain.appointments.values import (
@@ -375,12 +374,13 @@ def test_request_is_settled_once_neither_system_has_a_booking(portal, clinic, ou
 
 @pytest.mark.parametrize("portal", [CANCELLED, DELETED])
 @pytest.mark.parametrize("is_settled", [False, True])
-def test_earlier_release_neither_repeats_nor_loses_a_cancellation(portal, is_settled):
-    pair = unstore(unstore(visit(portal, BOOKED, is_settled=is_settled), Side.EMIAS), Side.GOSUSLUGI)
+def test_upgrade_neither_repeats_nor_loses_a_cancellation(portal, is_settled):
+    pair = unstore(unstore(visit(portal, BOOKED), Side.EMIAS), Side.GOSUSLUGI)
     pair.emias.baseline = None if is_settled else AGREED  # a withdrawal retains only a booking
-    share_with_earlier_release(pair, VISIT)
-    pair.is_settled = False  # its worker saves the pair without the flag
+    holder = pair.emias if pair.gosuslugi.summary is None else pair.gosuslugi
+    holder.summary = replace(holder.summary, was_cancelled=is_settled)
     settle_stored(pair, VISIT)
+    assert not holder.summary.was_cancelled, "it would settle a later cancellation"
     assert blocked(pair) == ({} if is_settled else {Side.EMIAS: CANCELLED})
 
 

@@ -15,9 +15,7 @@ from support.memory.records import START
 from support.restored_pairs import KIND
 
 PERSONAL = replace(KIND, personal=True, patient="patient")
-SUSPICION = Suspicion(
-    version=1, digest=b"1", read_at=0, due_at=0, opened_at=0, stated_seconds=3600, pass_started_at=0
-)
+SUSPICION = Suspicion(version=1, digest=b"1", read_at=0, due_at=0, opened_at=0, stated_seconds=3600)
 
 
 def read(version, minutes, doc=(), side=Side.EMIAS):

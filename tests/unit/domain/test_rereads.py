@@ -37,7 +37,6 @@ def suspected(version, digest):
         due_at=260.0,
         opened_at=200.0,
         stated_seconds=480.0,
-        pass_started_at=190.0,
     )
     return STORED._replace(suspicion=suspicion)
 
@@ -130,7 +129,7 @@ def test_only_the_status_the_patient_and_clinical_content_can_mislead():
     ("digest", "reason"), [(MISSING, Reason.WRITE_NOT_SHOWN), (UNKNOWN, Reason.UNKNOWN_ID)]
 )
 def test_only_a_listed_suspicion_is_a_reason(digest, reason):
-    times = dict.fromkeys(("read_at", "due_at", "opened_at", "stated_seconds", "pass_started_at"), 1.0)
+    times = dict.fromkeys(("read_at", "due_at", "opened_at", "stated_seconds"), 1.0)
     for is_listed in (False, True):
         suspicion = Suspicion(version=1, digest=digest, is_listed=is_listed, **times)
         assert (reason in reasons_of(Pair(id=1, kind="visit", suspicion=suspicion))) == is_listed

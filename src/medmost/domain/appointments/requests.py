@@ -59,20 +59,14 @@ def _phase_of(kind: Kind, state: SideState) -> Phase | None:
 
 
 def settle_stored(pair: Pair, kind: Kind) -> None:
-    """Derive the flag of a pair that release 0.7.0 or an earlier one may have saved, before any new read."""
+    """Convert `Summary.was_cancelled` when a pair is loaded, because a step would read every appointment."""
     # If the booking is still agreed, staff took back a cancellation that medmost had not sent to the clinic.
     baseline = pair.emias.baseline or {}
     is_booking_agreed = kind.status_field in baseline and kind.has_initial_status(baseline)
     summaries = filter(None, (pair.gosuslugi.summary, None if is_booking_agreed else pair.emias.summary))
     if any(summary.was_cancelled for summary in summaries) and value_of(kind, pair.gosuslugi) == ENDED:
         pair.is_settled = True
-    settle(pair, kind)
-
-
-def share_with_earlier_release(pair: Pair, kind: Kind) -> None:
-    """Store the flag where a worker of release 0.7.0 looks for it. A deleted copy has no summary."""
-    holder = pair.emias if pair.gosuslugi.summary is None else pair.gosuslugi
     for state in (pair.gosuslugi, pair.emias):
-        if state.summary is not None:
-            has_ended = state is holder and pair.is_settled and value_of(kind, pair.gosuslugi) == ENDED
-            state.summary = replace(state.summary, was_cancelled=has_ended)
+        if state.summary is not None and state.summary.was_cancelled:  # nothing updates it any longer
+            state.summary = replace(state.summary, was_cancelled=False)
+    settle(pair, kind)

@@ -8,7 +8,7 @@ from typing import Final
 
 import msgspec
 
-from medmost.domain.routes import Route, RouteName, Streak
+from medmost.domain.routes import Route, Streak
 from medmost.store import settings
 from medmost.store.database import Database
 from medmost.store.transaction import Deferred, Transaction
@@ -22,7 +22,7 @@ _LOCK: Final = (
 
 
 def defer_load(tx: Transaction) -> Deferred[dict[Route, Streak]]:
-    rows = tx.execute("SELECT value FROM setting WHERE name LIKE 'route%' OR name = 'overload' ORDER BY name")
+    rows = tx.execute("SELECT value FROM setting WHERE name LIKE 'route.%' ORDER BY name")
     return lambda: {streak.route: streak for streak in (_DECODER.decode(value) for (value,) in rows)}
 
 
@@ -42,13 +42,15 @@ def update(tx: Transaction, seen: Streak, change: Change) -> None:
     """Apply a change to the current streak. Nothing is locked or written unless it would alter `seen`."""
     if change(seen) == seen:
         return
-    name = _name(seen.route)
-    ((value,),) = tx.execute(_LOCK, (name,)).fetchall()
-    streak = change(_decode(seen.route, value))
-    if streak == Streak(seen.route):
-        settings.delete(tx, name)
+    ((value,),) = tx.execute(_LOCK, (_name(seen.route),)).fetchall()
+    save(tx, change(_decode(seen.route, value)))
+
+
+def save(tx: Transaction, streak: Streak) -> None:
+    if streak == Streak(streak.route):
+        settings.delete(tx, _name(streak.route))
     else:
-        settings.set_setting(tx, name, msgspec.json.encode(streak).decode())
+        settings.set_setting(tx, _name(streak.route), msgspec.json.encode(streak).decode())
 
 
 def add_result(tx: Transaction, route: Route, now: float, error_code: str | None) -> None:
@@ -74,10 +76,6 @@ def _result(now: float, error_code: str | None) -> Change:
 
 
 def _name(route: Route) -> str:
-    if route.name is RouteName.JOBS:  # in a rolling upgrade, 0.9.0 must be able to decode every `route.*`
-        return f"route_jobs.{route.address}"
-    if route.name is RouteName.OVERLOAD:  # and 0.10.0 every `route*`
-        return "overload"
     return f"route.{route.name}.{route.system}.{route.kind}.{route.address}.{route.is_confirmation:d}"
 
 

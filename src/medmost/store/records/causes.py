@@ -14,8 +14,6 @@ STATES: Final = frozenset(
     {PairState.AMBIGUOUS, PairState.QUARANTINED, PairState.REFUSED, PairState.INVALID, PairState.FOREIGN}
 )
 """Every pair in one of these states has a row."""
-UNCLASSIFIED: Final = "unclassified"
-"""The variant of a pair from an earlier release, whose cause is only its state until it is decrypted."""
 
 
 class PairCause(NamedTuple):
@@ -93,11 +91,6 @@ def with_cause(tx: Transaction, kind: str, cause: str, limit: int) -> dict[int, 
     """Return the details of the first pairs with one cause, by pair ID."""
     query = "SELECT pair, detail FROM pair_cause WHERE cause = ? AND kind = ? ORDER BY pair LIMIT ?"
     return dict(tx.execute(query, (str(cause), kind, limit)).fetchall())
-
-
-def unclassified(tx: Transaction, kind: str, limit: int) -> list[int]:
-    query = "SELECT pair FROM pair_cause WHERE variant = ? AND kind = ? LIMIT ?"
-    return [row[0] for row in tx.execute(query, (UNCLASSIFIED, kind, limit))]
 
 
 def invalid_variants(tx: Transaction, kinds: Sequence[str], limit: int) -> list[tuple[str, str, int]]:

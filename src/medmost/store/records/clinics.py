@@ -91,8 +91,10 @@ def organizations(tx: Transaction, limit: int, *, only_listed: bool = False) -> 
     return sorted(oids)[:limit]
 
 
-def listed_pairs(tx: Transaction, kinds: Sequence[str], states: Sequence[str]) -> list[int]:
-    """Return the IDs of the pairs that appear in lists.
+def listed_pairs(
+    tx: Transaction, kinds: Sequence[str], states: Sequence[str], after: int, limit: int
+) -> list[int]:
+    """Return the IDs above `after` of the pairs that appear in lists.
 
     These are the pairs of `kinds` that are in one of `states` or have an open conflict, all pairs with a dead
     delivery or a document, and the policies of linked patients. Every subquery uses an index, because there
@@ -104,6 +106,7 @@ def listed_pairs(tx: Transaction, kinds: Sequence[str], states: Sequence[str]) -
         f"UNION SELECT pair FROM conflict WHERE state = 'open' AND kind IN ({kind_placeholders}) "
         f"UNION SELECT pair FROM delivery WHERE {IS_FAILED} UNION SELECT pair FROM document "
         "UNION SELECT pair.id FROM link JOIN pair ON pair.patient_index = link.policy_index "
-        "WHERE pair.kind = 'policy' ORDER BY 1"
+        "WHERE pair.kind = 'policy'"
     )
-    return [row[0] for row in tx.execute(query, (*kinds, *states, *kinds))]
+    page = f"SELECT id FROM ({query}) AS listed WHERE id > ? ORDER BY id LIMIT ?"
+    return [row[0] for row in tx.execute(page, (*kinds, *states, *kinds, after, limit))]

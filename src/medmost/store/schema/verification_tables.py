@@ -14,7 +14,6 @@ pair_suspicion = Table(
     Column("due_at", Float, nullable=False),
     Column("opened_at", Float, nullable=False),
     Column("stated_seconds", Float, nullable=False),
-    Column("pass_started_at", Float, nullable=False),
     Column("is_listed", INT64, nullable=False),
 )
 

@@ -37,11 +37,3 @@ def save_profile(work: UnitOfWork, side_kind: SideKind, profile: SchemaLearner) 
         profile.flush()
         watch.saved_at[side_kind] = work.now
         drift.save_profile(work.tx, side_kind[0].value, side_kind[1], msgspec.json.encode(profile.schema))
-
-
-def take_legacy_suspects(work: UnitOfWork, side_kind: SideKind) -> tuple[dict[str, list[str]], list[str]]:
-    """Remove and return the IDs by missing field that an earlier release stored, and the sampled fields."""
-    stored = msgspec.json.decode(drift.load_profile(work.tx, side_kind[0].value, side_kind[1]) or b"{}")
-    if refs := stored.pop("doubts", {}):
-        drift.save_profile(work.tx, side_kind[0].value, side_kind[1], msgspec.json.encode(stored))
-    return refs, stored.get("asked", [])

@@ -7,25 +7,23 @@ A record retains such a value until another record of its clinic shows that the 
 from __future__ import annotations
 
 from collections import Counter
-from itertools import product
 from typing import Final
 
 from medmost.domain.identity import ATTRIBUTES
 from medmost.domain.marks import RESULT, TITLE
-from medmost.domain.record import BOTH, FieldKey, Retained, Side
+from medmost.domain.record import FieldKey, Retained, Side
 from medmost.domain.states import ABSENT, Missing
 from medmost.mapping.drift.classify import EXPECTED, LEARNED, MIN_RUN, source_paths
 from medmost.mapping.drift.cleared_fields import ClearedCounts
-from medmost.mapping.drift.lost_values import ROWS, Loss, lost_member, mapped_paths, value_at
+from medmost.mapping.drift.lost_values import ROWS, Loss, lost_member, mapped_paths
 from medmost.store.controls import drift
 from medmost.store.records import missing_values
-from medmost.store.records.missing_values import MissingValue
 from medmost.store.records.pairs import PairRow
 from medmost.sync.drift import labels
 from medmost.sync.drift.clinic_evidence import clinic_of_pair, clinics_by_pair
 from medmost.sync.drift.held_fields import hold_field, is_held, warn_of_cleared_field
 from medmost.sync.drift.hold_scopes import count_lacking, extend_scope
-from medmost.sync.drift.learned_schemas import load_profile, take_legacy_suspects
+from medmost.sync.drift.learned_schemas import load_profile
 from medmost.sync.drift.lost_values import LostValue, clinics_with_value
 from medmost.sync.pairs.context import MappedObservation
 from medmost.sync.pairs.replan import replan
@@ -87,7 +85,7 @@ def _check_field(
 ) -> None:
     """Judge the losses at one path. `in_page` and `in_sample` are the clinics that still have the field."""
     loss = items[0].loss
-    is_strict = key.side is Side.GOSUSLUGI or _identifies_patient(work, key)
+    is_strict = key.side is Side.GOSUSLUGI or identifies_patient(work, key)
     may_release = any(_may_release(key, item) for item in items)
     is_protected = is_strict or may_release or _decides_withholding(key.side, loss)
     if not is_strict and not (items := _apply_accepted(work, key, items)):
@@ -175,7 +173,7 @@ def _is_dropped_by_portal(work: UnitOfWork, key: FieldKey, items: list[LostValue
     )
 
 
-def _identifies_patient(work: UnitOfWork, key: FieldKey) -> bool:
+def identifies_patient(work: UnitOfWork, key: FieldKey) -> bool:
     kind = work.context.declared_kind(key.kind)
     return key.field == work.context.patient_field(kind) or (kind.is_policy and key.field in ATTRIBUTES)
 
@@ -263,20 +261,3 @@ def accept_loss(work: UnitOfWork, key: FieldKey, row: PairRow, *, is_unedited: b
         pair.retained += (Retained(key.side, key.field, Missing.CLEARED),)
     state.doc = None  # a document without the field is unsafe as the basis of an update
     state.current = None
-
-
-def adopt_legacy_suspects(work: UnitOfWork) -> None:
-    """Take over the missing values that releases up to 0.6.0 stored in the learned schemas."""
-    for (kind, mapping), side in product(work.context.mappings.items(), BOTH):
-        refs, sampled = take_legacy_suspects(work, (side, kind))
-        for rule in (rule for rule in mapping.rule.fields if rule.name in refs and rule.location(side)):
-            key = FieldKey(side, kind, rule.name)
-            is_strict = side is Side.GOSUSLUGI or _identifies_patient(work, key)
-            status = (
-                Missing.AWAITS_RECORD if is_strict and rule.name not in sampled else Missing.AWAITS_SAMPLE
-            )
-            for row in work.open_pairs({work.alias(kind, side, ref)[0] or 0 for ref in refs[rule.name]}):
-                path = mapped_paths(rule, side)[0]
-                is_unedited = value_at(row.pair.side(side).doc, path) is not None
-                retain(work, row.pair, key, MissingValue(row.pair.id, path, status.value, int(is_unedited)))
-                replan(work, row)

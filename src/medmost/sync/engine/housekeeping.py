@@ -19,8 +19,6 @@ from medmost.store.retention import DAY
 from medmost.store.timeouts import TimeoutGuard
 from medmost.store.transaction import Transaction
 from medmost.sync.engine.pruning import prune_batch
-from medmost.sync.pairs.causes import classify_next_batch
-from medmost.sync.pairs.clinics import index_next_batch, prepare_clinics
 from medmost.sync.pairs.context import Context
 
 STEP_SECONDS = 5.0
@@ -58,17 +56,14 @@ async def run_housekeeping(
             for policy in retention.SIMPLE
         )
 
-    await run_step("listed_clinics", partial(prepare_clinics, context, database))
     await run_step("activity", lambda: database.write(lambda tx: clinic_activity.start_counting(tx, now)))
     batches: dict[str, Callable[[Transaction], int]] = {
-        "causes": lambda tx: classify_next_batch(tx, context),
         "notes": lambda tx: task_notes.purge(tx, now - periods.decided * DAY),
         "expired_pairs": lambda tx: _purge_expired_pairs(tx, context.elapsed_time()),
-        "slot_log": lambda tx: slot_log.purge(tx, context.cipher, context.elapsed_time()),
+        "slot_log": lambda tx: slot_log.purge(tx, context.elapsed_time()),
         **{f"horizon.{kind}": partial(prune_batch, context=context, kind=kind) for kind in context.horizons},
         "journal": lambda tx: retention.purge_journal(tx, context.cipher, journal_cutoff),
         "retention": purge_old,
-        "clinics": lambda tx: index_next_batch(tx, context),
     }
     for name, batch in batches.items():
         await run_step(name, partial(in_batches, batch))

@@ -23,7 +23,7 @@ AGES_CHECKED: Final = "links.ages_checked"
 
 
 def review_next_batch(tx: Transaction, context: Context) -> tuple[bool, list[PairRow]]:
-    """Review links from an earlier release and, once a day, the ages of minors.
+    """Review the links that have had no review and, once a day, the ages of minors.
 
     Return whether more links may remain, and the policies that the reviewed links no longer cover.
     """

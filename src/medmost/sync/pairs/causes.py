@@ -13,11 +13,10 @@ from medmost.domain.visibility import shows_outdated_copy, shows_wrong_copy
 from medmost.i18n.field_errors import error_code
 from medmost.logging import mask
 from medmost.mapping.invalid_values import unknown_code, without_row_numbers
-from medmost.store.records import causes, pairs
+from medmost.store.records import causes
 from medmost.store.records.causes import PairCause
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
-from medmost.sync.pairs.clinics import index_listed
 from medmost.sync.pairs.context import Context
 
 MAX_DETAIL_LENGTH = 120
@@ -114,12 +113,3 @@ def _variant(context: Context, pair: Pair) -> str:
         for problem in pair.side(side).problems
     ]
     return context.cipher.blind(f"key {pair.kind}", repr(errors)).hex()[:16]
-
-
-def classify_next_batch(tx: Transaction, context: Context) -> int:
-    """Find the causes of some pairs that an earlier release held, and return their number."""
-    ids = [id_ for kind in context.mappings for id_ in causes.unclassified(tx, kind, pairs.READ_BATCH_SIZE)]
-    rows = pairs.by_ids(tx, context.cipher, ids).values()
-    index_causes(tx, context, rows, None)
-    index_listed(tx, context, rows)
-    return len(ids)

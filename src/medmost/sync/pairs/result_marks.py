@@ -72,7 +72,7 @@ class ResultMarks:
         return fields if has_text or marks.CONCLUSION not in fields else fields | {marks.CONCLUSION: None}
 
     def adopt_released_mark(self, pair: Pair) -> None:
-        """Take over the mark that release 0.5.0 stored only as a line of the conclusion."""
+        """Convert a mark that is only a line of the conclusion. A step would have to read every result."""
         fields = pair.emias.current or pair.emias.baseline
         if not (self.apply and fields and _is_untracked(pair) and marks.written_correction(fields)):
             return

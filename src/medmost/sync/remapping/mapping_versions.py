@@ -13,9 +13,7 @@ from medmost.store.controls.mapping_versions import MappingVersion
 from medmost.store.database import Database
 from medmost.store.history import events, journal
 from medmost.store.transaction import Transaction
-from medmost.sync.commit import finish
 from medmost.sync.drift.held_fields import reload_holds, restore_holds
-from medmost.sync.drift.missing_values import adopt_legacy_suspects
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.sync.remapping import remap
@@ -23,11 +21,9 @@ from medmost.sync.remapping import remap
 CODE = "MM-BRAKE-MAPPING"
 
 
-def _restore_drift_state(work: UnitOfWork) -> None:
-    reload_holds(work.tx, work.context)
-    adopt_legacy_suspects(work)
-    finish(work)
-    restore_holds(UnitOfWork(work.tx, work.context, work.action))
+def _restore_drift_state(tx: Transaction, context: Context) -> None:
+    reload_holds(tx, context)
+    restore_holds(UnitOfWork(tx, context, "drift.start"))
 
 
 async def check_mapping_versions(context: Context, database: Database, *, reads: bool = True) -> list[str]:
@@ -36,7 +32,7 @@ async def check_mapping_versions(context: Context, database: Database, *, reads:
     If `reads` is true, the stored records of changed kinds are remapped before this function returns.
     Otherwise, the caller must remap them (`remap.remap_all`). No writes are sent for those kinds until then.
     """
-    await database.write(lambda tx: _restore_drift_state(UnitOfWork(tx, context, "drift.start")))
+    await database.write(lambda tx: _restore_drift_state(tx, context))
     held = await database.write(lambda tx: _record_versions(tx, context))
     await database.write(lambda tx: _release_reverted(tx, context))
     if reads:

@@ -1,15 +1,11 @@
 """Plan or read the pairs whose time has come (`store.records.rechecks`).
 
-These are retained slots that have passed, records that wait for a policy, closed pairs with an open task, and
-the appointments that an earlier release left for an operator.
+These are retained slots that have passed, records that wait for a policy and closed pairs with an open task.
 """
 
 from __future__ import annotations
 
-from medmost.domain.appointments.table import Phase
-from medmost.domain.appointments.values import value_of
-from medmost.domain.kinds import Kind
-from medmost.domain.record import Decline, Pair, Side
+from medmost.domain.record import Side
 from medmost.store.records import rechecks
 from medmost.store.transaction import Transaction
 from medmost.sync.commit import finish
@@ -39,22 +35,5 @@ def recheck(tx: Transaction, context: Context, entries: list[tuple[int, str]]) -
         elif is_kept_for_task(work, row):
             rechecks.add(tx, id_, work.now + TASK_RECHECK_SECONDS)
         else:
-            _reopen_rejection(row.pair, context.kind(row.pair.kind))
             replan(work, row)
     finish(work)
-
-
-def _reopen_rejection(pair: Pair, kind: Kind) -> None:
-    """Pass a rejection that an earlier release held to the decision table. The request is not repeated."""
-    rejection = pair.rejection
-    copy = pair.gosuslugi
-    if rejection is None or not kind.is_appointment:
-        return
-    portal = value_of(kind, copy)
-    if pair.is_rejected_by(Side.EMIAS):
-        if portal is None or portal.phase is Phase.ATTENDED or portal == value_of(kind, pair.emias):
-            return  # the rejected write was not a request about the appointment
-        pair.declined = Decline(
-            ref=copy.ref, version=copy.version, code=rejection.code, detail=rejection.detail
-        )
-    pair.rejection = None

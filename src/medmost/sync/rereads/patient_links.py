@@ -31,7 +31,6 @@ from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.sync.rereads import quarantine
 from medmost.sync.rereads.due_pairs import recheck_next_batch
 from medmost.sync.rereads.field_probes import read_probe_records
-from medmost.sync.rereads.leftover_values import clean_next_batch
 from medmost.sync.waits.optional_parents import restore_references
 
 MAX_UNPACED_REREADS: Final = 50
@@ -206,7 +205,6 @@ async def read_pending_records(
                 or search_next_batch(tx, context)
                 or links.mark_read(tx)
                 or _restore_references(tx, context)
-                or clean_next_batch(tx, context)
             )
         )
     probe_count = sum([await read_probe_records(context, database, poller) for poller in pollers.values()])
@@ -225,12 +223,9 @@ async def read_pending_records(
         backlog_count += await poller.read_records(pending[side], is_history=is_history)
     for poller in pollers.values() if with_links else ():
         backlog_count += await read_unread_links(context, database, poller, requested)
-    quarantine_count = sum(
-        [await quarantine.read_legacy_quarantined(context, database, poller) for poller in pollers.values()]
-    )
     for poller in pollers.values():
         await quarantine.reread_quarantined(context, database, poller, requested)
-    return probe_count + backlog_count + quarantine_count + int(searching)
+    return probe_count + backlog_count + int(searching)
 
 
 def _review_next_links(tx: Transaction, context: Context) -> bool:

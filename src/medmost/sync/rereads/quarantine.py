@@ -1,8 +1,6 @@
 """Read quarantined records again, and release those that their system has since corrected.
 
-A database written by release 0.1.0 can contain quarantined records that were valid corrections, because that
-release quarantined every change of patient. These records are read once automatically. A repair that an
-operator requests reads all quarantined records.
+A repair that an operator requests reads all quarantined records.
 """
 
 from __future__ import annotations
@@ -10,8 +8,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
-from medmost.domain.read_purposes import READ, REPAIR
-from medmost.domain.reassignment import end_quarantine
+from medmost.domain.read_purposes import REPAIR
 from medmost.domain.record import BOTH, Side
 from medmost.domain.states import Hold, PairState, Presence
 from medmost.store import settings
@@ -29,7 +26,6 @@ from medmost.sync.pairs.unit_of_work import UnitOfWork
 
 BATCH_SIZE: Final = 100
 """The number of pairs processed in one transaction."""
-_DONE: Final = "done"
 
 
 def quarantined(tx: Transaction, kinds: Sequence[str], after: int = 0) -> list[int]:
@@ -84,45 +80,6 @@ async def reread_quarantined(
     ]
     requested.update(refs)
     await poller.read_records(refs)
-
-
-# ---------------------------------------------------------------- one-time check after an upgrade
-async def read_legacy_quarantined(context: Context, database: Database, poller: Poller) -> int:
-    """Read the next batch of records on one side that a previous release quarantined.
-
-    Return the number of pairs in the batch. The position is stored in the database, so each record is read
-    once. Errors from the system propagate to the caller.
-    """
-    setting = f"quarantine_read.{poller.side}"
-
-    def next_batch(tx: Transaction) -> tuple[list[int], list[tuple[str, str]]]:
-        after = settings.setting(tx, setting) or "0"
-        ids = [] if after == _DONE else quarantined(tx, list(context.mappings), int(after))
-        return ids, [(kind, ref) for side, kind, ref in refs_of(tx, context, ids) if side is poller.side]
-
-    ids, refs = await database.read(next_batch)
-    # Skip records in backoff so that they do not block the batch.
-    in_backoff = poller.read_backoff.active_refs()
-    await poller.read_records([ref for ref in refs if ref not in in_backoff])
-
-    def save_progress(tx: Transaction) -> None:
-        _release_deleted(tx, context, ids)
-        settings.set_setting(tx, setting, str(ids[-1]) if ids else _DONE)
-
-    await database.write(save_progress)
-    return len(ids)
-
-
-def _release_deleted(tx: Transaction, context: Context, ids: Sequence[int]) -> None:
-    """Release pairs whose record was deleted while a previous release had them in quarantine."""
-    work = UnitOfWork(tx, context, READ.action)
-    work.load(ids)
-    for row in list(work.rows.values()):
-        for side in BOTH:
-            if row.pair.hold == Hold.QUARANTINED and row.pair.side(side).presence == Presence.GONE:
-                end_quarantine(row.pair, side, known=row.pair.side(side).baseline is not None)
-                replan(work, row)
-    finish(work)
 
 
 # ---------------------------------------------------------------- repair requested by an operator

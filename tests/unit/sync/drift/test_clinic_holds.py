@@ -18,6 +18,7 @@ from medmost.sync.drift import hold_scopes
 from medmost.sync.drift.held_fields import reload_holds
 from medmost.sync.pairs import clinics as clinic_index
 from medmost.sync.rereads import field_samples
+from medmost.upgrades import indexes
 from support.console.server import app_of
 from support.memory.accidents import LABEL, FileSite
 from support.memory.app import memory_env
@@ -25,6 +26,7 @@ from support.memory.drift import altered_responses, ended, rename_field
 from support.memory.patients import PATIENTS, document, records, register_patients, visit, visits
 from support.memory.results import withdraw_consent
 from support.memory.unannounced_clinic import WITH_VISITS, synchronized
+from support.memory.upgrades import run_step
 
 pytestmark = pytest.mark.slow
 
@@ -61,8 +63,7 @@ class City(FileSite):
         return ["".join(chr(int(name[-3:])) for name in hold.clinics) for hold in holds]
 
     async def index(self):
-        while await self.env.database.write(lambda tx: clinic_index.index_next_batch(tx, self.env.context)):
-            continue
+        await run_step(self.env, clinic_index.POSITION_SETTING)
 
 
 @asynccontextmanager
@@ -418,7 +419,7 @@ async def test_scope_survives_a_restart_and_an_earlier_hold_stays_global(tmp_pat
 async def test_sample_of_a_late_clinic_reads_no_other_pair(tmp_path, monkeypatch):
     monkeypatch.setattr(field_samples, "PROBE_SCAN_BATCH_SIZE", 4)
     monkeypatch.setattr(field_samples, "MAX_PROBE_SCAN_PAIRS", 8)
-    monkeypatch.setattr(clinic_index, "BATCH_SIZE", 5)
+    monkeypatch.setattr(indexes, "BATCH_SIZE", 5)
     async with city_with(tmp_path, **HEALTHY) as city:
         for number in range(6):
             city.add(f"aN{number}")

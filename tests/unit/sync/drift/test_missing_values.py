@@ -29,6 +29,7 @@ from support.memory.drift import (
 )
 from support.memory.optional_fields import create_policies_with_field
 from support.memory.patients import ANNA, BORIS, records, register_patients, result, stops
+from support.memory.upgrades import run_step
 
 pytestmark = pytest.mark.slow
 
@@ -205,10 +206,10 @@ async def test_suspicion_of_an_earlier_release_is_decided(tmp_path):
 
         await env.database.write(store_as_released)
         assert await env.states("policy") == {"level": 5}
-        await check_mapping_versions(env.context, env.database)
+        await run_step(env, "upgrade.missing_values")
         assert await env.states("policy") == {"level": 4, "behind": 1}
         await env.synchronize()
-        await check_mapping_versions(env.context, env.database)
+        await run_step(env, "upgrade.missing_values")
         assert (count_values(env), await env.states("policy")) == (4, {"level": 5})
 
 

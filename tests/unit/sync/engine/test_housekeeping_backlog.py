@@ -6,9 +6,9 @@ import asyncio
 
 import pytest
 
+from medmost.store import retention
 from medmost.store.controls import task_notes
 from medmost.sync.engine import engine, housekeeping
-from medmost.sync.pairs.clinics import is_index_complete
 from support.memory.app import memory_env
 
 
@@ -17,6 +17,7 @@ async def test_purge_continues_until_the_checks_are_due(tmp_path, monkeypatch, i
     stop = asyncio.Event()
     batches = []
     checks = []
+    last_steps = []
 
     def endless_purge(*_):
         batches.append(None)
@@ -31,8 +32,9 @@ async def test_purge_continues_until_the_checks_are_due(tmp_path, monkeypatch, i
     monkeypatch.setattr(housekeeping, "STEP_SECONDS", 0)
     monkeypatch.setattr(engine, "CHECKPOINT_SECONDS", interval)
     monkeypatch.setattr(task_notes, "purge", endless_purge)
+    monkeypatch.setattr(retention, "purge_checkpoints", lambda *_: last_steps.append(None))
     async with memory_env(tmp_path) as env, asyncio.timeout(60):
         monkeypatch.setattr(env.engine.freshness, "check", check)
         await env.engine._housekeeping_loop(stop, may_lead=True)
         assert checks == expected_checks
-        assert await env.database.read(is_index_complete), "the later steps have run too"
+        assert last_steps, "the later steps have run too"

@@ -12,7 +12,7 @@ from medmost.store.channels import documents
 from medmost.store.leader import SoleProcess
 from medmost.store.records import clinics, pairs
 from medmost.sync.engine.housekeeping import run_housekeeping
-from medmost.sync.rereads.leftover_values import clean_next_batch
+from medmost.upgrades import steps
 
 
 async def test_new_database_lists_no_records_for_an_upgrade(tmp_path, monkeypatch):
@@ -26,5 +26,5 @@ async def test_new_database_lists_no_records_for_an_upgrade(tmp_path, monkeypatc
         monkeypatch.delattr(clinics, "listed_pairs")
         monkeypatch.delattr(documents, "page")
         assert not await run_housekeeping(context, app.database, SoleProcess())
-        assert not await app.database.write(lambda tx: clean_next_batch(tx, context))
+        assert await app.database.read(steps.pending) == []
         assert await wrong_units(app.database, context.cipher, app.drafts.own_codes, ["result"]) == []

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -17,14 +18,12 @@ from medmost.store.transaction import Transaction
 from medmost.sync.matching.patient import quarantine, quarantine_observed, quarantine_ref
 from medmost.sync.pairs.context import MappedObservation
 from medmost.sync.pairs.unit_of_work import UnitOfWork
-from medmost.sync.rereads import quarantine as quarantined
 from medmost.sync.rereads.quarantine import (
-    _release_deleted,
-    read_legacy_quarantined,
     refs_of,
     release_corrected,
 )
 from medmost.sync.waits.slot_waits import wait_for_slot
+from medmost.upgrades import held_pairs
 from support.engine.bench import NUMBER, Bench
 from support.stepped.systems import Behavior
 
@@ -116,36 +115,28 @@ def test_mix_up_in_webhook_quarantines_record(bench: Bench) -> None:
 
 
 # ---------------------------------------------------------------- one-time read after an upgrade
-def read_legacy_batch(bench: Bench) -> tuple[int, str | None]:
-    """Process one EMIAS batch. Return the number of records read and the saved position."""
-    read_count = 0
-    task = bench.start_task(
-        "former", read_legacy_quarantined(bench.context, bench.database, bench.pollers[Side.EMIAS])
-    )
-    while bench.step(task):
-        read_count += task.at is not None and task.at.call == "read" and task.at.before
-    return read_count, bench.database.read_sync(lambda tx: settings.setting(tx, "quarantine_read.emias"))
-
-
-def test_legacy_quarantined_records_are_read_once(bench: Bench, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(quarantined, "BATCH_SIZE", 1)
+def test_upgrade_queues_the_quarantined_records_in_batches(
+    bench: Bench, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(held_pairs, "BATCH_SIZE", 1)
     bench.synced_policy()
     bench.enter(Side.GOSUSLUGI, "7756410834100001")
     bench.synchronize(3)
     first, second = (row.pair.id for row in bench.rows())
     for pair in (first, second):
         hold(bench, pair)
-    assert read_legacy_batch(bench) == (1, str(first))
-    assert read_legacy_batch(bench) == (1, str(second))
-    assert read_legacy_batch(bench) == (0, "done")
-    assert read_legacy_batch(bench) == (0, "done")
 
+    def run_batch(after: int) -> tuple[int | None, int]:
+        position = bench.database.write_sync(
+            lambda tx: held_pairs.reread_quarantined(tx, bench.context, after)
+        )
+        query = "SELECT COUNT(*) FROM pending_read"
+        return position, bench.database.read_sync(lambda tx: tx.execute(query).fetchone()[0])
 
-def test_temporarily_unreadable_record_is_skipped(bench: Bench) -> None:
-    _, e = bench.synced_policy()
-    hold(bench, bench.row.pair.id)
-    bench.pollers[Side.EMIAS].read_backoff.active_refs = lambda: {("policy", e)}  # type: ignore[method-assign]  # read rejected
-    assert read_legacy_batch(bench) == (0, str(bench.row.pair.id))
+    assert [run_batch(after) for after in (0, first, second)] == [(first, 2), (second, 4), (None, 4)]
+    for side in Side:  # release 0.11.0 has finished the pass
+        bench.database.write_sync(partial(settings.set_setting, name=f"quarantine_read.{side}", value="done"))
+    assert run_batch(0) == (None, 4)
 
 
 @pytest.mark.parametrize(
@@ -166,7 +157,7 @@ def test_quarantine_ends_when_record_is_deleted(
         work.rows[1].pair.holds = {Hold.QUARANTINED if held else Hold.SURPLUS}
         work.dirty.add(1)
         work.save()
-        _release_deleted(tx, bench.context, [1])
+        held_pairs.reread_quarantined(tx, bench.context, 0)
 
     bench.database.write_sync(change)
     assert bench.row.pair.hold == expected_hold

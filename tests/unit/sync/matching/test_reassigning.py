@@ -28,6 +28,7 @@ from medmost.sync.rereads.patient_links import close_link, read_pending_records
 from support.console.conflicts import listed_conflicts
 from support.memory.app import ManualClock, MemoryEnv, memory_env
 from support.memory.patients import visits
+from support.memory.upgrades import run_step
 from support.stored_links import all_links
 
 pytestmark = pytest.mark.slow
@@ -363,7 +364,7 @@ async def legacy_quarantine(env: MemoryEnv, monkeypatch: pytest.MonkeyPatch, cha
             await env.synchronize()
     assert await env.states("result") == {"quarantined": 1}
     assert patients(env, Side.GOSUSLUGI, "result") == [ANNA]
-    await env.database.write(lambda tx: tx.execute("DELETE FROM setting WHERE name LIKE 'quarantine_read.%'"))
+    await run_step(env, "upgrade.quarantine")
 
 
 @pytest.mark.parametrize(("change", "expected"), [("corrected", [BORIS]), ("deleted", [])])

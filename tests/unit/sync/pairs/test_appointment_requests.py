@@ -19,6 +19,7 @@ from support.memory.app import ManualClock, memory_env
 from support.memory.clinic import ANNA, FIRST, SECOND, ZOYA, Clinic
 from support.memory.conflicts import open_fields
 from support.memory.patients import document, records, result, visit, visits
+from support.memory.upgrades import run_step
 
 
 @pytest.fixture
@@ -189,6 +190,7 @@ async def test_upgrade_undoes_a_move_that_an_earlier_release_held(clinic, card):
         tx.execute(migration.STATEMENTS.rpartition(";")[2])
 
     await env.database.write(hold_and_upgrade)
+    await run_step(env, "upgrade.rejections")
     await clinic.wait_minutes(2)
     assert visits(env, Side.GOSUSLUGI) == visits(env, Side.EMIAS) == [(FIRST, 9, "booked")]
     assert (await env.states("visit"), (await only_visit(env)).pair.declined.detail) == (

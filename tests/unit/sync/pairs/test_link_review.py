@@ -22,6 +22,7 @@ from medmost.store.records import links
 from medmost.sync.matching.link_checks import report_death
 from support.memory.clinic import ANNA, FIRST, SECOND, ZOYA, Clinic
 from support.memory.patients import document, result
+from support.memory.upgrades import run_step
 
 pytestmark = pytest.mark.slow
 
@@ -269,6 +270,8 @@ async def test_existing_links_are_migrated_and_ambiguous_links_are_held(
         if event == "reused":
             await clinic.register(FIRST, ZOYA)
     await clinic.migrate()
+    await run_step(clinic.env, "upgrade.links")
+    assert (await clinic.stored()).suspension == suspension
     writes = len(clinic.env.gosuslugi.written())
     assert await clinic.sends(FIRST, "new") is (suspension is None)
     link = await clinic.stored()

@@ -225,7 +225,7 @@ async def change_pair(env: MemoryEnv, change: Callable[[UnitOfWork, PairRow], No
 
 async def test_deletion_withholds_no_file_while_it_is_suspected_or_stopped(tmp_path: Path) -> None:
     def suspect(work: UnitOfWork, row: PairRow) -> None:
-        times = dict.fromkeys(("read_at", "due_at", "opened_at", "pass_started_at"), work.now)
+        times = dict.fromkeys(("read_at", "due_at", "opened_at"), work.now)
         row.pair.suspicion = Suspicion(version=1, digest=UNKNOWN, stated_seconds=60, is_listed=True, **times)
 
     async with delivered("remd-186", tmp_path) as channel:

@@ -15,6 +15,7 @@ from support.memory.fhir_clinic import BOOKING, FILE, POLICY, FhirClinic, observ
 from support.memory.fhir_offices import at, offices, place, shown_visits, slot_of, visit
 from support.memory.fhir_upgrade import AUDIT, verify
 from support.memory.results import withdraw_consent
+from support.memory.upgrades import run_step
 
 pytestmark = pytest.mark.slow
 
@@ -36,7 +37,9 @@ async def stored(app) -> str:
 
 
 async def purge(app, now: float) -> None:
-    while await app.database.write(lambda tx: slot_log.purge(tx, app.context.cipher, now)):
+    await app.database.write(lambda tx: slot_log.purge(tx, now))  # it must wait for the conversion
+    await run_step(app, "upgrade.slot_rows")
+    while await app.database.write(lambda tx: slot_log.purge(tx, now)):
         continue
 
 

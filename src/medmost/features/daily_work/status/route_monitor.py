@@ -44,14 +44,11 @@ ACTIVE_REASONS: Final = (
     WaitReason.REGISTRY,
 )
 """The reasons of a delivery that waits only for its route. An error code is such a reason too."""
-_OLD_SIGN_IN_COUNT: Final = "failed sign-ins"
 
 
 async def review_routes(app: App) -> None:
     """Bring the incidents in line with the routes' streaks. Write only if something has changed."""
     database = app.database
-    if await database.read(partial(settings.setting, name=_OLD_SIGN_IN_COUNT)):
-        await database.write(partial(_adopt_sign_in_count, now=app.context.clock.now()))
     stored = await database.read(streaks.load)
     if stored:
         addresses = await app.notifier.queued_addresses()
@@ -61,14 +58,6 @@ async def review_routes(app: App) -> None:
         for cause in await database.write(partial(_emit_events, now=app.context.clock.now())):
             log.warning("a route keeps failing", route=cause.name.value, system=cause.system, code=cause.code)
         app.wakeup.notify("notify")
-
-
-def _adopt_sign_in_count(tx: Transaction, now: float) -> None:
-    """Continue the count of failed sign-ins that release 0.8.0 or an earlier one has stored."""
-    count = int(settings.setting(tx, _OLD_SIGN_IN_COUNT) or 0)
-    for _ in range(min(count, routes.MAX_COUNTED_FAILURES)):
-        streaks.add_result(tx, routes.SIGN_IN, now, settings.setting(tx, f"{_OLD_SIGN_IN_COUNT} cause"))
-    settings.delete_with_prefix(tx, _OLD_SIGN_IN_COUNT)
 
 
 def _incident_changes(tx: Transaction) -> tuple[list[Cause], list[Cause]]:

@@ -23,6 +23,7 @@ from medmost.sync.remapping.end_dates import apply_end_dates
 from medmost.sync.rereads import connections
 from medmost.systems.http.page_sizes import PageTimeout
 from medmost.upgrades.result_review import ResultReview
+from medmost.upgrades.runner import Upgrade
 
 
 async def show_status(app: App, _: ShowStatus) -> Status:
@@ -42,6 +43,8 @@ async def show_status(app: App, _: ShowStatus) -> Status:
 
 async def sync_now(app: App, request: SyncNow, progress: Progress) -> SyncResult:
     """Poll both systems immediately, then deliver until the engine is idle."""
+    if not app.engine.running:
+        await Upgrade(app.context, app.database).run_all()
     poll_results = await app.engine.poll_once(resolve_kinds(app, request.kind), progress)
     timed_out = {key: result for key, result in poll_results.items() if isinstance(result.error, PageTimeout)}
     await _after_polling(app, poll_results)

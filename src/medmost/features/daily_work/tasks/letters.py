@@ -47,7 +47,7 @@ from medmost.i18n.names import Lang, system_name
 from medmost.logging import mask
 from medmost.mapping.invalid_values import field_rules
 from medmost.store.channels import citizen_reports, policy_checks
-from medmost.store.records import causes, conflicts, links, pairs
+from medmost.store.records import conflicts, links, pairs
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.clinics import clinic_of_listed
@@ -215,11 +215,7 @@ def _grouped(
         )
         group.refs.append(ref)
         members.append(item)
-    examples = [
-        (members[0].pair, group)
-        for group, members in groups.values()
-        if members[0].variant != causes.UNCLASSIFIED
-    ]
+    examples = [(members[0].pair, group) for group, members in groups.values()]
     rows = pairs.by_ids(tx, app.context.cipher, {pair for pair, __ in examples})
     for pair, group in examples:
         if group.cause in ("refused", "correction_held"):

@@ -24,8 +24,6 @@ from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.remapping.mapping_amendments import amendments
 
-MAX_RECORDS_READ: Final = 5000
-"""The maximum number of records to examine while an upgrade has not classified them yet."""
 MAX_REFS: Final = 200
 MAX_EXAMPLES: Final = 5
 MAX_VARIANTS: Final = 200
@@ -79,14 +77,9 @@ def _groups(
 ) -> Iterator[tuple[list[PairRow], list[dict[Side, str | None]], int]]:
     """Yield a few examples, the remote IDs and the size of each group of records with the same errors."""
     for kind, variant, count in cause_index.invalid_variants(tx, kinds, MAX_VARIANTS):
-        if variant == cause_index.UNCLASSIFIED:
-            refs = cause_index.invalid_refs(tx, kind, variant, MAX_RECORDS_READ)
-            for id_, row in pairs.by_ids(tx, app.context.cipher, refs).items():
-                yield [row], [refs[id_]], 1
-        else:
-            refs = cause_index.invalid_refs(tx, kind, variant, MAX_REFS)
-            if examples := pairs.by_ids(tx, app.context.cipher, list(refs)[:MAX_EXAMPLES]):
-                yield list(examples.values()), list(refs.values()), count
+        refs = cause_index.invalid_refs(tx, kind, variant, MAX_REFS)
+        if examples := pairs.by_ids(tx, app.context.cipher, list(refs)[:MAX_EXAMPLES]):
+            yield list(examples.values()), list(refs.values()), count
 
 
 def _example(app: App, row: PairRow, side: Side, problem: Problem, include_value: bool) -> UnreadRecord:

@@ -18,11 +18,11 @@ from medmost.features.records.pairs.schemas import ListCauses, ListPairs, ShowCa
 from medmost.features.rollout.stages.schemas import SetPause
 from medmost.server.monitoring_jobs import MetricsRefresher
 from medmost.store.records import pairs
-from medmost.sync.pairs.causes import classify_next_batch
 from medmost.sync.rereads.patient_links import close_link
 from support.memory.clinic import FIRST, SECOND, Clinic
 from support.memory.patients import result
 from support.memory.tasks import NEXT_WEEK, clinic, confirm_report, edit_result
+from support.memory.upgrades import run_step
 
 pytestmark = pytest.mark.slow
 
@@ -148,11 +148,9 @@ async def test_pairs_from_an_earlier_release_are_classified_without_losing_their
     expected = await run(clinic.app, ListTasks())
     database = clinic.env.database
     await database.write(lambda tx: tx.execute("UPDATE pair_cause SET detail = '', variant = 'unclassified'"))
-    assert [cause.count for cause in await run(clinic.app, ListCauses())] == [3]
+    assert await run(clinic.app, ListTasks()) != expected
     clinic.clock.at += 3600
-    assert [
-        await database.write(lambda tx: classify_next_batch(tx, clinic.env.context)) for _ in range(2)
-    ] == [3, 0]
+    await run_step(clinic.env, "upgrade.causes")
     assert await run(clinic.app, ListTasks()) == expected
 
 

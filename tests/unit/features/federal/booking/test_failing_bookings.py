@@ -145,7 +145,5 @@ async def test_only_a_lasting_overload_is_an_incident(booked, monkeypatch):
     assert await incidents_after(0) == []
     assert await incidents_after(200, is_rejected=False) == []
     assert [await incidents_after(100) for _ in range(4)] == [[], [], [], ["MM-FER-BUSY"]]
-    query = "SELECT name FROM setting WHERE name LIKE 'route%'"  # 0.10.0 could not decode this streak
-    assert await env.database.read(lambda tx: tx.execute(query).fetchall()) == []
     assert await incidents_after(100, is_rejected=False) == ["MM-FER-BUSY"]
     assert await incidents_after(100, is_rejected=False) == []

@@ -7,9 +7,9 @@ from typing import Any
 
 import pytest
 
-from medmost.sync.pairs.clinics import INDEXED_SETTING, prepare_clinics
 from support.console.server import ConsoleEnv, console_env, policy
 from support.documents.unsigned import CLINICS, DAY, ZVEREV, three_documents
+from support.memory.upgrades import run_step
 from support.memory.visits import ANNA
 
 pytestmark = pytest.mark.slow
@@ -45,11 +45,10 @@ async def test_clinics_are_indexed_after_upgrade(tmp_path: Path) -> None:
 
         def clear_index(tx: Any) -> None:
             tx.execute("DELETE FROM record_clinic")
-            tx.execute("DELETE FROM setting WHERE name = ?", (INDEXED_SETTING,))
 
         await env.backend.database.write(clear_index)
         assert await list_document_ids(env, clinic=CLINICS[0]) == []
-        await prepare_clinics(env.backend.context, env.backend.database)
+        await run_step(env.backend, "upgrade.listed_clinics")
         assert await list_document_ids(env, clinic=CLINICS[0]) == [first, third]
 
 

@@ -12,13 +12,14 @@ from medmost.domain.errors import Unusable
 from medmost.domain.record import Pair, Rejection, Side
 from medmost.features.federal.documents.remd.client import load_error_actions
 from medmost.features.records.pairs.error_texts import rejection_text
-from medmost.store import retention, settings
+from medmost.store import retention
 from medmost.sync.matching.link_checks import report_death
 from medmost.sync.pairs import replan
-from medmost.sync.rereads import leftover_values
+from medmost.upgrades import leftover_values
 from support.console.server import app_of, console_env
 from support.memory.app import memory_env
 from support.memory.patients import document, records, result
+from support.memory.upgrades import run_step
 from support.privacy.marked_patients import DAYS_LATER, NUMBERS, MarkedPatients, mark
 from support.privacy.search import stored_marks
 
@@ -127,8 +128,8 @@ async def test_cleanup_spares_consents_that_last(
         await run(site, "link.revoke", id=site.links["withdrawn"])
     await env.database.write(lambda tx: report_death(tx, env.context, site.links["current"]))
     assert len(await medical_marks(site)) == len(cases)
-    await env.database.write(lambda tx: settings.delete(tx, leftover_values.POSITION))
     monkeypatch.setattr(leftover_values, "BATCH_SIZE", 1)
+    await run_step(env, "values.cleaned")
     await site.run_background_work()
     assert await medical_marks(site) == {mark("expired", "delete"), mark("current", "delete")}
     site.skip(DAYS_LATER * 86_400)
@@ -150,7 +151,7 @@ async def test_cleanup_spares_a_new_link_and_a_previous_number(
         card = env.emias.refs("policy")[list(NUMBERS).index("current")]
         site.change(Side.EMIAS, "policy", card, policy_number="7700000000000031")
         await site.synchronize()
-    await env.database.write(lambda tx: settings.delete(tx, leftover_values.POSITION))
+    await run_step(env, "values.cleaned")
     await site.run_background_work()
     assert await medical_marks(site) == {mark("withdrawn", "deleted"), mark("current", "deleted")}
     await run(site, "link.revoke", id=site.links["current"])

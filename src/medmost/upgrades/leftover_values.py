@@ -1,14 +1,10 @@
-"""Delete the medical values that releases up to 0.8.0 left after a consent ended or a record was re-filed.
-
-Each batch stores its position in the same transaction, so the cleanup resumes after a restart.
-"""
+"""Delete the medical values that releases up to 0.8.0 left after a consent ended or a record was re-filed."""
 
 from __future__ import annotations
 
 from typing import Final
 
 from medmost.domain.states import PairState
-from medmost.store import settings
 from medmost.store.channels import documents
 from medmost.store.controls import comparisons
 from medmost.store.records import pairs
@@ -21,18 +17,11 @@ from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.stored_values import has_values, was_refiled
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 
-POSITION: Final = "values.cleaned"
-"""The setting that stores the ID of the last pair that was checked, or `DONE`."""
-DONE: Final = "done"
 BATCH_SIZE: Final = 200
 
 
-def clean_next_batch(tx: Transaction, context: Context) -> bool:
-    """Check the next pairs that are closed or have a comparison, and return whether more may remain."""
-    position = settings.setting(tx, POSITION)
-    if position == DONE:
-        return False
-    after = int(position or 0)
+def clean(tx: Transaction, context: Context, after: int) -> int | None:
+    """Check the next pairs that are closed or have a comparison."""
     kinds = [name for name, mapping in context.mappings.items() if mapping.kind.personal]
     closed = pairs.ids_in_states(tx, kinds, [PairState.CLOSED], BATCH_SIZE, after=after)
     ids = sorted({*closed, *comparisons.pairs_after(tx, after, BATCH_SIZE)})[:BATCH_SIZE]
@@ -44,9 +33,7 @@ def clean_next_batch(tx: Transaction, context: Context) -> bool:
                 _clean(work, row)
         _clean_comparisons(work, ids, kinds)
         finish(work)
-    has_more = len(ids) == BATCH_SIZE
-    settings.set_setting(tx, POSITION, str(ids[-1]) if has_more else DONE)
-    return has_more
+    return ids[-1] if len(ids) == BATCH_SIZE else None
 
 
 def _has_no_basis(work: UnitOfWork, row: PairRow) -> bool:

@@ -1,0 +1,67 @@
+"""The ordered list of upgrade steps. See "Add an upgrade step" in CONTRIBUTING.md."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass
+from typing import Final
+
+from medmost.store import settings
+from medmost.store.transaction import Transaction
+from medmost.sync.pairs import clinics
+from medmost.sync.pairs.context import Context
+from medmost.upgrades import held_pairs, indexes, leftover_values, route_streaks, slot_rows
+
+DONE: Final = clinics.DONE
+
+
+@dataclass(frozen=True, slots=True)
+class Step:
+    """A conversion that runs once, in batches, and needs no request."""
+
+    setting: str
+    """The name of the setting that stores the position, or `DONE`. It must never change."""
+    convert: Callable[[Transaction, Context, int], int | None]
+    """Convert one batch after a position, which starts at 0. Return the next position, or None at the end.
+
+    The position is the last pair ID. It stays 0 if a query finds the remaining data without one.
+    """
+    delays_start: bool = False
+    """Whether the main path relies on the step. A step that reads every pair must not delay the start."""
+
+
+STEPS: Final = (
+    Step("upgrade.route_streaks", route_streaks.convert, delays_start=True),
+    Step("upgrade.causes", indexes.classify_causes, delays_start=True),
+    Step("upgrade.missing_values", held_pairs.adopt_missing_values, delays_start=True),
+    Step("upgrade.rejections", held_pairs.reopen_rejections, delays_start=True),
+    Step("upgrade.links", held_pairs.review_unchecked_links),
+    Step("upgrade.quarantine", held_pairs.reread_quarantined),
+    Step("upgrade.suspicions", indexes.delete_stale_suspicions),
+    Step("upgrade.listed_clinics", indexes.index_listed_clinics),
+    Step("values.cleaned", leftover_values.clean),
+    Step("upgrade.slot_rows", slot_rows.convert),
+    Step(clinics.POSITION_SETTING, indexes.index_owning_clinics),
+)
+"""The steps that delay the start run first, and then the others, each group in this order."""
+
+
+def pending(tx: Transaction) -> list[Step]:
+    stored = settings.by_names(tx, [step.setting for step in STEPS])
+    return [step for step in STEPS if stored.get(step.setting) != DONE]
+
+
+def skip_all(tx: Transaction) -> None:
+    """Mark every step as done, because a new database has no data to convert."""
+    for step in STEPS:
+        settings.set_setting(tx, step.setting, DONE)
+
+
+def run_batch(tx: Transaction, context: Context, step: Step) -> int | None:
+    """Run a step's next batch, and store the position in the same transaction. Return None at the end."""
+    stored = settings.setting(tx, step.setting)
+    if stored == DONE:
+        return None
+    position = step.convert(tx, context, int(stored or 0))
+    settings.set_setting(tx, step.setting, DONE if position is None else str(position))
+    return position

@@ -38,12 +38,12 @@ class Statement(NamedTuple):
         correction: The line in which the source itself reports a correction.
         unmarked: The fields without any mark, unless a connector has worded them.
         facts: A finer form of `findings.rows`, in which an addition to a row changes no other digest.
-            It is compared only if both versions have it, because release 0.6.0 stored none.
+            It is compared only if both versions have it. A past version cannot be rewritten.
         sole_organisms: The names of susceptibility rows, each with the only organism in its panel.
         conditions: The digests of the warnings about the specimens. They are compared only if both versions
-            have them, because release 0.8.0 stored none.
+            have them.
         notes: The digests of the lines of the notes on the specimens and the report, in order. They are
-            compared only if both versions have them, because release 0.9.0 stored none.
+            compared only if both versions have them.
         hidden_notes: The digests that release 0.10.0 gave the notes on shared specimens. These notes are not
             shown, so they are not findings. It is None if there are no notes, or if an earlier release has
             worded the document.

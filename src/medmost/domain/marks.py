@@ -100,7 +100,7 @@ def without_correction(fields: Fields, correction: Correction | None) -> Fields:
 
 
 def written_correction(copy: Fields, clinics_lines: Collection[str] = ()) -> Correction | None:
-    """Return the correction line of a copy whose pair has no record of it, as in release 0.5.0."""
+    """Return the correction line of a copy whose pair has no record of it."""
     for position, line in enumerate(lines_of(copy)):
         if _WRITTEN_CORRECTION.fullmatch(line) and line not in clinics_lines:
             return Correction(line, position)

@@ -156,7 +156,7 @@ TEMPLATE_ERROR: Final = "MM-DOC-TEMPLATE"
 def explain(reason: str) -> Message:
     """Return the Russian and English descriptions of a stored reason.
 
-    An unknown reason, such as one stored by an older release, is returned unchanged.
+    An unknown reason is returned unchanged.
     """
     if reason.startswith("MM-"):
         return _("the last attempt failed with {reason}").format(reason=reason)

@@ -104,7 +104,7 @@ def _is_batch(entry: Mapping[str, Any]) -> bool:
 def _own_outcome(entry: Mapping[str, Any], counts: Mapping[str, int], pair: str) -> str | None:
     """Return the outcome of a pair's request, an empty string if it had none, or None if that is unknown.
 
-    Releases before 0.11.0 only counted the outcomes.
+    Entries from before 0.11.0 only count the outcomes, and the journal cannot be rewritten.
     """
     if "requests" in entry:
         return str(entry["requests"].get(pair, ""))

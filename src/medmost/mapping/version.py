@@ -49,9 +49,9 @@ def widens(old: dict[str, Any], new: dict[str, Any]) -> bool:
     """Return whether `new` parses all input of `old` identically and only accepts additional input.
 
     This is true if a field becomes optional, accepts text in addition to numbers or gains a placeholder for a
-    missing value. Changes that cannot cause a write are ignored: descriptive keywords (which release 0.1.0
-    stored in its versions), rejection handling, a keyword that is false in one version and absent in the
-    other, and a new optional field that exists in only one system.
+    missing value. Changes that cannot cause a write are ignored: descriptive keywords, rejection handling,
+    a keyword that is false in one version and absent in the other, and a new optional field that exists in
+    only one system.
     """
     old = _bare(old)
     new = _bare(new)

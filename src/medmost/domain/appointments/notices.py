@@ -1,8 +1,7 @@
 """Replace a blocked booking with a rejected record that says why (rule: booking-has-a-reason).
 
-The clinic still expects the patient, but at a time that may not be shown. The booking is not rejected in
-place, because after a rollback, release 0.5.0 would take that for the citizen's cancellation. It does
-recognize a deletion that it may have made itself. The functions are pure.
+The clinic still expects the patient, but at a time that may not be shown. The booking is deleted, and a
+rejected record takes its place. The functions are pure.
 """
 
 from __future__ import annotations

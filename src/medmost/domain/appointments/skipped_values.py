@@ -1,6 +1,7 @@
 """Recognize a doctor or clinic that an earlier release took from the wrong participant of a FHIR visit.
 
 Correcting such a value is not a change by the clinic (rule: marks-are-not-changes). The functions are pure.
+No upgrade step can correct it, because that needs the clinic's record.
 """
 
 from __future__ import annotations

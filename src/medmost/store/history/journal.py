@@ -382,8 +382,8 @@ def _matching(
 ) -> list[str]:
     """Return the newest entries that match all filters.
 
-    The entries of earlier releases have no indexed columns, so their text is searched. Their number does not
-    grow after an upgrade.
+    The entries of earlier releases have no indexed columns and cannot be rewritten, so their text is
+    searched. Their number does not grow.
     """
 
     def select(conditions: Sequence[str], values: Sequence[str]) -> Rows:

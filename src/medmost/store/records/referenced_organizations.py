@@ -7,6 +7,7 @@ from medmost.store.transaction import Transaction
 
 PREFIX = "referenced."
 _RELEASES_WITH_UNKNOWN_REFERENCES = ("0.1.0", "0.2.0", "0.3.0", "0.4.0", "0.5.0")
+"""They did not store the references, and an upgrade step would have to read every pair for them."""
 
 
 def is_stored(tx: Transaction, oid: str) -> bool:

@@ -272,7 +272,7 @@ def restore_holds(work: UnitOfWork) -> None:
                 key = FieldKey(side, finding.kind, finding.field)
                 work.context.schema_watch.hold(key[:2], key.field)
                 if finding.what == "renamed" and labels.is_label(work.context, key):
-                    drift.set_hides_labels(work.tx, key, hides=True)  # an earlier release may have found it
+                    drift.set_hides_labels(work.tx, key, hides=True)  # the finding may predate this flag
         else:
             resolved.append(finding)
     drift.end(work.tx, [finding.id for finding in resolved], "mapping", work.now)

@@ -1,6 +1,6 @@
 """Starts the history of a policy from its stored state, including the facts that earlier releases stored.
 
-A history starts only when it is first needed, so an upgrade changes nothing.
+A history starts only when it is first needed, because an upgrade step would have to read every policy.
 """
 
 from __future__ import annotations

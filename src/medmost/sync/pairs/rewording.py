@@ -152,7 +152,7 @@ def _restates_summary(context: Context, pair: Pair, record: MappedObservation) -
         return True
     if not marks.apply:
         return pair.kind in context.normalized_kinds and kind.source is Side.EMIAS
-    if summary.findings is None:  # the digest of an earlier release omits some lines
+    if summary.findings is None:  # an old digest omits some lines, and cannot be recomputed
         return True
     return pair.kind in context.normalized_kinds and summary.findings == marks.findings_digest(
         observation.doc

@@ -63,7 +63,7 @@ _DOCTOR_NAME_FIELDS: Final = ("doctor_last_name", "doctor_first_name", "doctor_p
 
 
 class Wording(Enum):
-    """The templates that render a draft. The released ones serve only to recognize files of 0.10.0."""
+    """The templates that render a draft. Those of 0.10.0 stay, because signed files cannot be rewritten."""
 
     CURRENT = auto()
     RELEASED = auto()

@@ -85,7 +85,7 @@ def matching_draft(
 def _wordings(document: StoredDocument) -> Iterator[Wording]:
     """Yield the ways to render a record for a comparison with its document.
 
-    Release 0.10.0 did not store a file's source, so its files are compared with its own wording.
+    The signed files of 0.10.0 have no source and cannot be rewritten, so its own wording is compared.
     """
     yield Wording.CURRENT
     if document.contents.source is None and document.state is not DocumentState.UNSIGNED:

@@ -2,6 +2,7 @@
 
 Those releases ignored case and punctuation, so «/мкл» got the code of «мкл». The text of such a document is
 right. The files are searched only once, because no later document can have this mistake.
+This is not an upgrade step, because registered documents cannot be rewritten.
 """
 
 from __future__ import annotations

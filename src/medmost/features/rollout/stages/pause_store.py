@@ -1,7 +1,6 @@
 """Storage for pauses of kinds and systems.
 
-The author, reason and end time of a pause are stored separately from the pause flag, which older releases
-also read.
+The author, reason and end time of a pause are stored separately from the pause flag.
 """
 
 from __future__ import annotations
@@ -43,7 +42,7 @@ def end(tx: Transaction, of: str) -> None:
 
 
 def active(tx: Transaction) -> dict[str, Pause]:
-    """Return the current pauses, keyed by kind or system. A pause set by an older release has no author."""
+    """Return the current pauses, keyed by kind or system. A pause may have no author."""
     stored = [msgspec.json.decode(text, type=Pause) for text in settings.with_prefix(tx, _SETTING_PREFIX)]
     details = {pause.of: pause for pause in stored}
     paused = [kind for kind, (_, _, is_paused) in stages.stages(tx).items() if is_paused]

@@ -202,8 +202,7 @@ def _iso_date(text: str) -> str:
 def _iso_time(text: str) -> str:
     """Convert 202612011015+0300 to 2026-12-01T10:15:00+03:00.
 
-    A file stored by an earlier release can contain only a date. It is sent as the start of that day in
-    Moscow.
+    A signed file cannot be rewritten, and may have only a date. It is sent as that day's start in Moscow.
     """
     moment = parse_timestamp(text) or parse_timestamp(f"{text}0000+0300")
     return moment.isoformat() if moment else ""

@@ -31,7 +31,7 @@ async def import_from_config(
 ) -> None:
     """Import the missing dictionaries.
 
-    Release 0.10.0 ignored some files, such as workbooks and archives, so they must not prevent a start. Such
+    The directory has unrelated files, such as workbooks and archives, which must not prevent a start. Such
     a file is skipped with a warning if it is unusable, or if `check_editions` fails with it.
 
     Raises:

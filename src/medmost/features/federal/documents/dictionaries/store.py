@@ -30,7 +30,7 @@ Rows = tuple[list[str], list[list[str]]]
 def loaded(tx: Transaction) -> dict[str, LoadedDictionary]:
     """Return the metadata of every stored dictionary by OID, without the rows.
 
-    Release 0.10.0 stored the OID as the name of a table, so the built-in name replaces it.
+    If the stored name of a table is only its OID, the built-in name replaces it.
     """
     query = "SELECT oid, version, name, sample, size, loaded_at, loaded_by FROM dictionary ORDER BY oid"
     return {

@@ -134,7 +134,6 @@ def error_codes() -> set[str]:
     check = read_text(ROOT / "src/medmost/features/setup/checks/connectivity.py")
     check += read_text(ROOT / "src/medmost/features/setup/checks/clinic_api.py")
     check += read_text(ROOT / "src/medmost/features/setup/checks/unnoticed_service.py")
-    check += read_text(ROOT / "src/medmost/features/setup/checks/time_zones.py")
     check += read_text(ROOT / "src/medmost/features/setup/checks/quick_reads.py")
     codes |= {f"MM-CHECK-{name}" for name in re.findall(r'findings\.(?:add|add_error)\(\s*"([A-Z]+)"', check)}
     codes |= {f"MM-CHECK-{name}" for name in re.findall(r'"MM-SYS-[A-Z]+": \(\s*"([A-Z]+)"', check)}

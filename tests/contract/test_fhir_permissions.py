@@ -19,7 +19,7 @@ async def test_denied_order_holds_only_its_own_results() -> None:
     async with open_fhir_harness() as remote:
         subject = ref(f"Patient/{(await remote.some_policy()).ref}")
         expected = {}
-        for id_, problems in ((allowed, []), (denied, ["basedOn"])):
+        for id_, problems in ((allowed, []), (denied, ["ServiceRequest"])):
             number = {"system": "urn:orders", "value": id_}
             await remote.store({"resourceType": "ServiceRequest", "id": id_, "identifier": [number]})
             links = {f"{id_}-literal": ref(f"ServiceRequest/{id_}"), f"{id_}-logical": {"identifier": number}}

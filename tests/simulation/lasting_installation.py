@@ -204,6 +204,10 @@ class Installation:
         with (self._directory / "systems.toml").open("a") as file:
             file.write(line + "\n")
 
+    def configure_fhir(self, options):
+        (self._directory / "systems").mkdir(exist_ok=True)
+        (self._directory / "systems/fhir-r4.yaml").write_text(f"extends: fhir-r4\nfhir: {{{options}}}\n")
+
     def use_quick_reads(self, seconds=5):
         self.environ["MEDMOST_POLL__QUICK"] = str(seconds)
 

@@ -44,6 +44,7 @@ def add_standalone(site, name, number=PATIENTS[0]):
 
 
 def first_sync(site):
+    site.configure_fhir("standalone_observations: true")
     site.clinic._put(patient(STRANGER, identifier=[policy(STRANGER)], birthDate="1940-01-01"))
     site.clinic.server.page_size = 50
     for _ in range(2):

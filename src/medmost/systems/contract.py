@@ -176,13 +176,6 @@ class MayHideDeletes(Protocol):
 
 
 @runtime_checkable
-class MayHideOrders(Protocol):
-    """A system whose results inherit the restrictions of their orders, if the server provides them."""
-
-    async def provides_orders(self) -> bool: ...
-
-
-@runtime_checkable
 class BatchesWrites(Protocol):
     """A system that may combine concurrent writes into one request."""
 

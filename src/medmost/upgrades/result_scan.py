@@ -69,6 +69,13 @@ def _needs_read(work: UnitOfWork, row: PairRow) -> bool:
     return has_unreviewed_note(work.context, row.pair) or has_copy_without_values(row.pair)
 
 
+def _has_encounter(work: UnitOfWork, row: PairRow) -> bool:
+    """Return whether a FHIR result is displayed whose Encounter a release up to 0.11.0 has not read."""
+    doc = row.pair.emias.doc or {}
+    is_candidate = RESULT in work.context.normalized_kinds and is_on_display(row.pair)
+    return is_candidate and any("encounter" in part for part in (doc, *doc.get("contained", ())))
+
+
 def _has_exchange_copies(context: Context) -> bool:
     return context.declared_kind(RESULT).is_remote(Side.GOSUSLUGI)
 
@@ -86,6 +93,7 @@ def _clear_canceled(work: UnitOfWork, row: PairRow) -> bool:
 CHECKS: Final = (
     Check(lambda _: True, _check_names),
     Check(lambda _: True, _needs_read),
+    Check(lambda _: True, _has_encounter),
     Check(_has_exchange_copies, _clear_canceled),
 )
 """The checks, in the order in which they run on each result."""

@@ -222,7 +222,8 @@ class FhirServer:
             )
         if name == "_lastUpdated" and "since" not in self.ignores:
             updated = datetime.fromisoformat(resource["meta"]["lastUpdated"])
-            return updated >= datetime.fromisoformat(value.removeprefix("ge"))
+            limit = datetime.fromisoformat(value[2:])
+            return updated < limit if value.startswith("lt") else updated >= limit
         if name in ("date", "start") and "&" in value:
             return all(self._matches(resource, name, limit) for limit in value.split("&"))
         if name in ("date", "start") and value.startswith("ge"):

@@ -8,6 +8,8 @@ from datetime import timedelta
 from pathlib import Path
 from typing import Any
 
+from msgspec.structs import replace
+
 from contract.system_harness import MemoryVault
 from medmost.domain.record import Fields, Observation, Reading, Side
 from medmost.features.federal.documents.dictionaries.loader import DictionaryCache
@@ -26,6 +28,7 @@ from support.memory.fhir import BASE, FhirServer, Resource
 from support.memory.systems import MemorySystem
 
 FILE = shipped("fhir-r4")
+STANDALONE_FILE = replace(FILE, fhir=replace(FILE.fhir, standalone_observations=True))
 FOLDERS = KindFolders(of_systems=(FHIR_KINDS,), supported=frozenset(FILE.collections or ()))
 MAPPINGS = load_mappings(FOLDERS)
 POLICY = "7756410834123459"

@@ -79,6 +79,16 @@ class FhirState(Generic[DictionaryT_co]):
 
         return await self._database.read(read)
 
+    async def copied_refs(self, kind: str, refs: Sequence[str]) -> set[str]:
+        def read(tx: Transaction) -> set[str]:
+            ids = record_refs.pair_ids(tx, kind, Side.EMIAS.value, refs)
+            rows = pairs.by_ids(tx, self._context.cipher, ids.values())
+            copies = {id_: row.pair.gosuslugi for id_, row in rows.items()}
+            copied = {id_ for id_, copy in copies.items() if copy.presence == Presence.HERE or copy.sent}
+            return {ref for ref, id_ in ids.items() if id_ in copied}
+
+        return await self._database.read(read)
+
     async def unlinked(self, kind: str, headers: Sequence[Observation]) -> set[str]:
         def read(tx: Transaction) -> set[str]:
             work = WorkingSet(tx, self._context)

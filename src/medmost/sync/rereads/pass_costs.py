@@ -74,7 +74,7 @@ class CostEstimate:
         return PassCost(requests, count, count / BATCH_SIZE if definition.fhir else 0.0)
 
     def _reports(self, tx: Transaction, kind: str, since_ms: int, count: int) -> PassCost:
-        """Return the cost of FHIR results. Only the pass over all of them lists the Observations."""
+        """Return the cost of FHIR results. Only a full pass for standalone results lists the Observations."""
         seen = max(load_passes(tx, kind, "all").rows_per_page, load_passes(tx, kind, "recent").rows_per_page)
         page_size = seen or min(self._page_size, FHIR_PAGE_SIZE)
         linked = pair_counts.estimate_changed(tx, kind, since_ms, pair_queries.TO_VERIFY)
@@ -82,7 +82,8 @@ class CostEstimate:
         standalone = pair_counts.estimate_changed(
             tx, kind, since_ms, pair_queries.has_prefix(STANDALONE_PREFIX)
         )
-        if since_ms:
+        options = self._definitions[kind].fhir
+        if since_ms or not (options and options.standalone_observations):
             reports = max(0, count - standalone)
             linked_reports = linked * reports / max(count, 1)
             cost = cost_of_reports(reports, linked_reports, shape, page_size, lists_values=False)

@@ -17,6 +17,9 @@ from medmost.systems.fhir.datatypes import element, elements, string
 from medmost.systems.fhir.terminology import Terminology
 
 ORDER = "ServiceRequest"
+ENCOUNTER = "Encounter"
+RESTRICTING_TYPES = (ORDER, ENCOUNTER)
+"""The types that medmost reads for their restrictions. A record waits if the server refuses one of them."""
 _LITERAL = re.compile(r"(?:(.*)/)?([A-Z][A-Za-z]+)/([^/?#,|\s]+)(?:/_history/([^/?#\s]+))?")
 
 
@@ -24,11 +27,14 @@ class Lookup(NamedTuple):
     """A query for resources of one type: by ID, version, identifier, beneficiary or another reference.
 
     `origin` is a query by ID for a resource that can restrict a result (see `normalize.origins`).
+    `identifiers` is a query by identifier that shares one search with the others of its type.
     `flag` is a query by ID for a resource that can only close a Schedule, so no failure of it is an error.
     `deleted` is a query by ID for the last known state of a Slot or a Schedule that no longer exists.
     """
 
-    by: Literal["id", "origin", "flag", "deleted", "version", "identifier", "beneficiary", "reference"]
+    by: Literal[
+        "id", "origin", "flag", "deleted", "version", "identifier", "identifiers", "beneficiary", "reference"
+    ]
     type: str
     value: str
     qualifier: str = ""  # the version, the identifier's system, or the member that contains the reference
@@ -61,6 +67,7 @@ class Graph:
     wanted: set[Lookup] = field(default_factory=set)
     deleted: set[Lookup] = field(default_factory=set)  # the resources that no longer exist
     denied: set[Lookup] = field(default_factory=set)  # the lookups that the server rejects or fails
+    refused: set[Lookup] = field(default_factory=set)  # those of `RESTRICTING_TYPES` that it rejects
     failed: dict[Lookup, MedmostError] = field(default_factory=dict)  # those that make a record unreadable
     errors: list[MedmostError] = field(default_factory=list)  # one for each use of a failed lookup
     owners: dict[str, set[str]] = field(default_factory=dict)  # see `normalize.owners`
@@ -154,4 +161,6 @@ class Normalized:
     specimens: set[str] = field(default_factory=set)  # the IDs of those that other results can share
     superseded: bool = False  # it is withdrawn because another record now contains it
     origins: dict[Lookup, list[Doc]] = field(default_factory=dict)  # the resources reached through each one
+    episodes: dict[Lookup, list[Doc]] = field(default_factory=dict)  # see `normalize.episodes`
+    refused: set[Lookup] = field(default_factory=set)  # the origins that the server refuses
     error: MedmostError | None = None  # the failure of a resource that it needs

@@ -5,15 +5,16 @@ A server may reject a whole search because of one match. The lookups are then re
 
 from __future__ import annotations
 
+import math
 from collections.abc import Collection, Mapping
 from functools import partial
 
 from medmost.domain.errors import MedmostError, Refused
 from medmost.domain.record import Doc
-from medmost.systems.error_mapping import GatewayError, invalid_response_error
-from medmost.systems.fhir.bundles import UNUSED_ID
+from medmost.systems.error_mapping import invalid_response_error, may_be_rejection
+from medmost.systems.fhir.bundles import BATCH_SIZE, UNUSED_ID
 from medmost.systems.fhir.client import FORBIDDEN, GONE, UNSUPPORTED, FhirClient
-from medmost.systems.fhir.graph import ORDER, Graph, Lookup
+from medmost.systems.fhir.graph import ENCOUNTER, RESTRICTING_TYPES, Graph, Lookup
 from medmost.systems.fhir.normalize.owners import objects
 from medmost.systems.fhir.read_log import ReadLog
 from medmost.systems.fhir.versions import version_of
@@ -23,12 +24,13 @@ from medmost.systems.isolation import (
     TOKEN_REJECTED,
     RecentReads,
     attempt,
+    may_concern_one_record,
     read_each,
     reads_any,
 )
 from medmost.translation import gettext as _
 
-ORDERS_RETRY_SECONDS = 60.0
+REFUSAL_RETRY_SECONDS = 60.0
 _NO_MATCH = {"_id": UNUSED_ID, "_count": "1"}
 _BY_ID = ("id", "origin")
 _NOT_DENIED = tuple(status for status in UNSUPPORTED if status != FORBIDDEN)
@@ -43,44 +45,53 @@ class GraphLoader:
         self.log = ReadLog()
         self._client = client
         self._recent = RecentReads()
-        self._next_orders_request = float("-inf")
+        self._refused_until: dict[str, float] = {}  # by type, on the monotonic clock
 
-    async def provides_orders(self, until: float) -> bool:
-        """Return whether the server has orders for medmost. Raise an error if that is not known now."""
+    async def refuses(self, type_: str, until: float) -> bool:
+        """Return whether the server has a restricting type, but rejects every search for it.
+
+        Raise an error if that is not known now.
+        """
         client = self._client
-        if ORDER in client.unavailable:
+        if not await self._has_type(type_, until):
             return False
-        if client.has_listed(ORDER):
+        if client.clock.monotonic() < self._refused_until.get(type_, -math.inf):
             return True
-        if await self.log.has_type(ORDER):
-            await client.page(f"/{ORDER}", _NO_MATCH, until)
-            client.require_list(ORDER)
-            return True
-        is_due = client.clock.monotonic() >= self._next_orders_request
-        if not is_due or not (await client.capabilities(until)).has_type(ORDER):
-            return False
-        for __ in range(2):  # the second request has a token that has just read reports
+        for __ in range(2):  # the second request has a token that has just read patients
             try:
-                if await client.optional_page(f"/{ORDER}", _NO_MATCH, until) is not None:
-                    return True
+                if await client.accepts_search(type_, _NO_MATCH, until):
+                    self._refused_until.pop(type_, None)
+                    return False
             except MedmostError as error:
-                if not isinstance(error, GatewayError) and error.code != TOKEN_REJECTED:
+                if not _is_refusal(error):
                     raise
-            # A rejection of every request says nothing about orders, so this one must succeed.
-            await client.page("/DiagnosticReport", _NO_MATCH, until)
-        self._next_orders_request = client.clock.monotonic() + ORDERS_RETRY_SECONDS
-        return False
+            # A rejection of every request says nothing about this type, so this one must succeed.
+            await client.search("Patient", _NO_MATCH, until)
+        self._refused_until[type_] = client.clock.monotonic() + REFUSAL_RETRY_SECONDS
+        return True
+
+    async def _has_type(self, type_: str, until: float) -> bool:
+        if type_ in self._client.unavailable:
+            return False
+        return (await self._client.capabilities(until)).has_type(type_) or await self.log.has_type(type_)
 
     async def load(self, graph: Graph, until: float, *, has_coverage: bool) -> None:
-        """Load the resources in `graph.wanted`, and record the lookups that fail."""
-        wanted = sorted(graph.wanted)
-        graph.wanted = set()
+        """Load the resources in `graph.wanted`, and record the lookups that fail.
+
+        Encounters stay wanted while anything else is, because that can refer to more of them.
+        """
+        others = {lookup for lookup in graph.wanted if lookup.type != ENCOUNTER}
+        wanted = sorted(others or graph.wanted)
+        graph.wanted = graph.wanted.difference(wanted)
         graph.loaded |= {lookup: [] for lookup in wanted}
         for by, type_ in dict.fromkeys((lookup.by, lookup.type) for lookup in wanted):
             group = [lookup for lookup in wanted if (lookup.by, lookup.type) == (by, type_)]
             if by == "flag":
                 found = await self._client.find_optional(type_, [lookup.value for lookup in group], until)
                 graph.loaded |= {Lookup(by, type_, str(entry.get("id"))): [entry] for entry in found}
+                continue
+            if type_ in RESTRICTING_TYPES:
+                await self._load_restricting(graph, group, until)
                 continue
             if (by == "beneficiary" and not has_coverage) or not await self._is_provided(group[0], until):
                 continue
@@ -91,25 +102,42 @@ class GraphLoader:
                     raise
             if type_ == "Slot":  # only visits refer to Slots
                 await self.log.add_used_slots(_schedules_of(group, graph))
-            if type_ in (ORDER, *_ESSENTIAL_TYPES) and any(graph.loaded[lookup] for lookup in group):
+            if type_ in _ESSENTIAL_TYPES and any(graph.loaded[lookup] for lookup in group):
                 await self.log.add_type(type_)
             elif type_ in _ESSENTIAL_TYPES and by == "id" and graph.deleted.isdisjoint(group):
                 await self._require_access(type_, group, until)
 
+    async def _load_restricting(self, graph: Graph, group: list[Lookup], until: float) -> None:
+        """Load orders or Encounters. If the server refuses their type, only their own records wait."""
+        type_ = group[0].type
+        if not await self._has_type(type_, until):
+            return
+        is_refused = type_ in self._refused_until and await self.refuses(type_, until)
+        if not is_refused:
+            try:
+                await self.load_group(graph, group, until)
+            except MedmostError as error:
+                if not (is_refused := may_concern_one_record(error) and await self.refuses(type_, until)):
+                    raise
+        if is_refused:
+            graph.denied.update(group)
+            graph.refused.update(group)
+        elif any(graph.loaded[lookup] for lookup in group):
+            await self.log.add_type(type_)
+
     async def load_group(self, graph: Graph, group: list[Lookup], until: float) -> None:
         """Load lookups that differ only in their values."""
         graph.loaded |= {lookup: [] for lookup in group}
-        async for __, pending in self._client.in_batches(
-            group, partial(self._load_batch, graph, until=until)
-        ):
+        # Nearly every result has its own Encounter, so one search loads those of a whole page.
+        size = self._client.max_batch_size if group and group[0].type == ENCOUNTER else BATCH_SIZE
+        load_batch = partial(self._load_batch, graph, until=until)
+        async for __, pending in self._client.in_batches(group, load_batch, size):
             await self._load_each(graph, pending, until)
 
     async def _is_provided(self, lookup: Lookup, until: float) -> bool:
         client = self._client
         if lookup.type in client.unavailable:
             return False
-        if lookup.type == ORDER:
-            return await self.provides_orders(until)
         if lookup.by == "reference":
             return (await client.capabilities(until)).has_type(lookup.type)
         return lookup.by != "origin" or await client.provides(lookup.type, until)
@@ -126,10 +154,14 @@ class GraphLoader:
             return batch
         error = await attempt(partial(self._search, graph, until=until), batch)
         if isinstance(error, MedmostError):  # it must work if it has no match
-            prefix = first.value.rpartition("/")[0] + "/" if first.qualifier else ""
-            nothing = first._replace(value=prefix + UNUSED_ID)
+            prefix = first.value.rpartition("/")[0] + "/" if first.by == "reference" else ""
+            is_logical = first.by == "identifiers"
+            nothing = first._replace(by="id" if is_logical else first.by, value=prefix + UNUSED_ID)
             await self._search(Graph({}, graph.today), [nothing], until)
-            return batch
+            if len(batch) <= BATCH_SIZE:
+                return batch
+            smaller = self._client.in_batches(batch, partial(self._load_batch, graph, until=until))
+            return [lookup async for __, pending in smaller for lookup in pending]
         # A search index may lag behind, but a read does not.
         return [lookup for lookup in batch if first.by in _BY_ID and not graph.loaded[lookup]]
 
@@ -140,17 +172,24 @@ class GraphLoader:
         graph.denied.update(errors)
         for lookup, error in errors.items():
             is_missing = isinstance(error, Refused) and _is_optional(lookup)
-            if not is_missing and lookup.type != ORDER and lookup.by != "origin":
+            if lookup.type in RESTRICTING_TYPES and _is_refusal(error):
+                graph.refused.add(lookup)
+            elif not is_missing and lookup.type not in RESTRICTING_TYPES and lookup.by != "origin":
                 graph.failed[lookup] = error
 
     async def _search(self, graph: Graph, batch: list[Lookup], until: float) -> bool:
         """Load resources by their IDs or by a reference in them. Return whether there was a match."""
         by, type_, __, name = batch[0]
+        if by == "identifiers":
+            matches = await self._client.find_each(batch, until)
+            graph.loaded |= matches
+            return any(matches.values())
         name = "_id" if by in _BY_ID else name or by
         prefix = "Patient/" if by == "beneficiary" else ""
         wanted = {prefix + lookup.value: lookup for lookup in batch}
         parameter = "has-member" if name == "hasMember" else name
-        found = await self._client.search_any(type_, parameter, list(wanted), until)
+        parameters = {parameter: ",".join(wanted), "_count": max(len(wanted), BATCH_SIZE)}
+        found = await self._client.search(type_, parameters, until)
         for id_, resource in {str(resource.get("id")): resource for resource in found}.items():
             self._recent.add(type_, id_)
             references = ({"reference": str(entry.get("reference"))} for entry in objects(resource.get(name)))
@@ -170,7 +209,7 @@ class GraphLoader:
                 graph.deleted.add(lookup)
         elif lookup.by == "deleted":
             graph.loaded[lookup] = await self._last_schedule(lookup.value, until)
-        elif lookup.by in ("identifier", "version"):
+        elif lookup.by in ("identifier", "identifiers", "version"):
             graph.loaded[lookup] = await self._client.find(lookup, until, unsupported=_NOT_DENIED)
             for resource in graph.loaded[lookup]:
                 self._recent.add(lookup.type, str(resource.get("id")))
@@ -188,7 +227,10 @@ class GraphLoader:
         """Return whether a type can be read in general. A server's own denial needs only an empty search."""
         type_ = next(iter(errors)).type
         await self._client.search(type_, _NO_MATCH, until)
-        is_denial = all(isinstance(error, Refused) for error in errors.values())
+        is_denial = all(
+            _is_refusal(error) if type_ in RESTRICTING_TYPES else isinstance(error, Refused)
+            for error in errors.values()
+        )
         return is_denial or not await self._is_lost(type_, errors, until)
 
     async def _require_access(self, type_: str, missing: list[Lookup], until: float) -> None:
@@ -218,6 +260,11 @@ class GraphLoader:
         return len(ids.union(others)) > 1
 
 
+def _is_refusal(error: MedmostError) -> bool:
+    """Return whether an error can mean a missing permission. Some servers report that with status 401."""
+    return may_be_rejection(error) or error.code == TOKEN_REJECTED
+
+
 def _is_optional(lookup: Lookup) -> bool:
     """Return whether a denied resource counts as missing.
 
@@ -225,7 +272,7 @@ def _is_optional(lookup: Lookup) -> bool:
     """
     if lookup.by == "reference":
         return lookup.type == "PractitionerRole"
-    return lookup.by not in ("origin", "beneficiary") and lookup.type not in (ORDER, "DiagnosticReport")
+    return lookup.by not in ("origin", "beneficiary") and lookup.type != "DiagnosticReport"
 
 
 def _schedules_of(slots: list[Lookup], graph: Graph) -> set[tuple[str, str]]:

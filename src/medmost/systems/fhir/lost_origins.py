@@ -1,6 +1,7 @@
-"""Keep a result withheld after the server has hidden or deleted the origin that restricted it.
+"""Keep a record withheld after the server has hidden or deleted the origin that restricted it.
 
-The facts about each origin of a result are rows of the membership index that include only themselves.
+Here, Encounters and Patients count as origins too. The facts about each origin of a record are rows of the
+membership index that include only themselves.
 """
 
 from __future__ import annotations
@@ -15,14 +16,16 @@ from medmost.systems.fhir.normalize import keep_withheld, restrictions_of
 
 
 class ResultOrigins:
-    """The origins of one result, except those whose types are `unavailable`."""
+    """The origins of one record, except those whose types are `unavailable`."""
 
     def __init__(self, ref: str, record: Normalized, unavailable: Collection[str]) -> None:
         self._ref = ref
         self._record = record
-        self._origins = {key: found for key, found in record.origins.items() if key.type not in unavailable}
-        self.absent = [lookup for lookup, found in self._origins.items() if not found]
-        self.keys = self._keys("restricts", self._origins) | self._keys("absent", self._origins)
+        origins = record.origins | record.episodes
+        self._origins = {key: found for key, found in origins.items() if key.type not in unavailable}
+        self._lost = [lookup for lookup, found in self._origins.items() if not found]
+        self.absent = [lookup for lookup in self._lost if lookup in record.origins]  # they lower the version
+        self.keys = self._keys("restricts", self._origins) | self._keys("absent", record.origins)
 
     def apply(
         self, stored: set[str], restricts: Callable[[Doc], bool], *, is_withheld_as_is: bool
@@ -43,9 +46,11 @@ class ResultOrigins:
         elif is_withheld_as_is and not earlier:  # an earlier release or a new setting has withheld it
             causes = [lookup for lookup in self.absent if stored.isdisjoint(self._keys("absent", [lookup]))]
         facts = self._keys("restricts", causes) | self._keys("absent", self.absent)
-        if self._keys("restricts", self.absent).isdisjoint(facts | earlier):
+        lost = {lookup for lookup in self._lost if self._keys("restricts", [lookup]) & (facts | earlier)}
+        if not lost:
             return facts
         keep_withheld(self._record)
+        self._record.incomplete |= not lost.isdisjoint(self._record.origins.keys() - self._record.refused)
         return facts | earlier
 
     def _keys(self, fact: Literal["restricts", "absent"], lookups: Iterable[Lookup]) -> set[str]:

@@ -190,7 +190,7 @@ async def _empty_world(folder, target):
             world.clinic.add("patients", "0", rest.sample("policy") | other, days=0)
             yield RestWorld(world, target)
         return
-    clinic = fhir.FhirClinic(per_minute=6_000_000)
+    clinic = fhir.FhirClinic(file=fhir.STANDALONE_FILE, per_minute=6_000_000)
     for n, number in enumerate(NUMBERS):
         identifier = [fhir.policy(number)]
         clinic.put(fhir.patient(f"n{n}", identifier=identifier))

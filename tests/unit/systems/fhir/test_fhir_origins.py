@@ -14,7 +14,17 @@ from medmost.features.setup.checks.connectivity import check
 from medmost.mapping.load import with_in_person_services
 from medmost.systems.fhir.terminology import SERVICES
 from support.memory.fhir import BASE, Resource
-from support.memory.fhir_clinic import FILE, MAPPINGS, FhirClinic, coded, observation, patient, ref, report
+from support.memory.fhir_clinic import (
+    FILE,
+    MAPPINGS,
+    STANDALONE_FILE,
+    FhirClinic,
+    coded,
+    observation,
+    patient,
+    ref,
+    report,
+)
 
 pytestmark = pytest.mark.slow
 
@@ -107,7 +117,9 @@ async def test_change_to_the_order_alone_is_a_new_version_of_the_result(tmp_path
 
 
 async def test_standalone_value_follows_its_source(tmp_path: Path) -> None:
-    clinic = FhirClinic(patient(), value("source", **NOPAT), value(**DERIVED), value("other"))
+    clinic = FhirClinic(
+        patient(), value("source", **NOPAT), value(**DERIVED), value("other"), file=STANDALONE_FILE
+    )
     clinic.server.now += timedelta(days=1)
     async with clinic.synchronized(tmp_path) as app:
         assert await app.states("result") == {"withheld": 2, "level": 1}
@@ -138,12 +150,12 @@ async def test_other_links_change_nothing(based_on) -> None:
 
 
 @pytest.mark.parametrize("status", [200, 400, 401, 403, 404, 405, 501])
-async def test_server_without_orders_delivers_and_check_warns(tmp_path: Path, status: int) -> None:
-    clinic = FhirClinic(patient(), order(), answer())
+async def test_refused_orders_hold_their_results_and_check_warns(tmp_path: Path, status: int) -> None:
+    clinic = FhirClinic(patient(), order(), answer(), answer(id="unordered", basedOn=None))
     if status != 200:
         respond(clinic, "/ServiceRequest", status)
     async with clinic.synchronized(tmp_path) as app:
-        assert await app.states("result") == {"level": 1}
+        assert await app.states("result") == ({"level": 2} if status == 200 else {"level": 1, "invalid": 1})
         findings = (await check(MAPPINGS, {Side.EMIAS: clinic.system})).findings
     assert [f.severity for f in findings if f.code == "MM-CHECK-ORDERS"] == ["warning"] * (status != 200)
 
@@ -152,10 +164,9 @@ async def test_server_without_orders_delivers_and_check_warns(tmp_path: Path, st
     ("path", "status"),
     [
         ("/ServiceRequest", 503),
-        ("?_id", 401),
         ("/ServiceRequest/_search", 500),
-        ("/ServiceRequest/_search", 400),
-        ("?_id", 404),
+        ("/_search", 401),
+        ("/_search", 404),
     ],
 )
 async def test_failure_is_not_taken_for_an_unrestricted_order(path: str, status: int) -> None:
@@ -171,14 +182,13 @@ async def test_lost_permission_does_not_lift_a_restriction() -> None:
     clinic = FhirClinic(patient(), order(**NOPAT), answer())
     assert await is_restricted(clinic)
     respond(clinic, "/ServiceRequest", 403)
-    with pytest.raises(MedmostError):
-        await clinic.record("result", "r")
+    assert await clinic.held_for("result", "r") == ["ServiceRequest"]
 
 
 async def test_order_that_alone_is_denied_holds_its_result() -> None:
     clinic = FhirClinic(patient(), answer())
     respond(clinic, "/ServiceRequest/s", 403)
-    assert await clinic.held_for("result", "r") == ["basedOn"]
+    assert await clinic.held_for("result", "r") == ["ServiceRequest"]
 
 
 async def test_orders_are_read_in_batches() -> None:
@@ -187,7 +197,7 @@ async def test_orders_are_read_in_batches() -> None:
     for number in range(100):
         clinic.put(order(f"s{number}"), answer(id=f"r{number}", basedOn=[ref(f"ServiceRequest/s{number}")]))
     assert len([r async for page in clinic.system.everything("result") for r in page.observations]) == 100
-    assert sum("ServiceRequest" in url for url in clinic.server.requested_urls) == 3
+    assert sum("ServiceRequest" in url for url in clinic.server.requested_urls) == 2
 
 
 def restarted(clinic: FhirClinic, *unavailable: str) -> FhirClinic:
@@ -198,7 +208,7 @@ def restarted(clinic: FhirClinic, *unavailable: str) -> FhirClinic:
     return other
 
 
-@pytest.mark.parametrize(("status", "held_for"), [(403, ["basedOn"]), (500, ["basedOn"]), (400, [])])
+@pytest.mark.parametrize(("status", "held_for"), [(403, ["ServiceRequest"]), (500, ["basedOn"]), (400, [])])
 async def test_failed_search_for_an_identifier(status: int, held_for: list[str]) -> None:
     clinic = FhirClinic(patient(), order(), answer(basedOn=[{"identifier": NUMBER}]))
     rejection = clinic.server.reject(status, "no")
@@ -221,8 +231,12 @@ async def test_restart_does_not_forget_that_the_server_has_orders(tmp_path: Path
     async with clinic.synchronized(tmp_path):
         later = restarted(clinic)
         respond(later, "/ServiceRequest", status)
-        with pytest.raises(MedmostError):
-            await later.record("result", "r")
+        later.server.ignores.add("type history")  # its capabilities list only the stored types
+        later.server.records = {
+            name: r for name, r in clinic.server.records.items() if name != "ServiceRequest"
+        }
+        assert (await later.reading("result", "r")).restricted
+        assert await later.held_for("result", "r") == ["ServiceRequest"]
         assert not await is_restricted(restarted(clinic, "ServiceRequest"))
 
 
@@ -248,7 +262,7 @@ async def test_result_that_an_earlier_release_withheld_stays_withheld(tmp_path: 
         await app.database.write(lambda tx: tx.execute("DELETE FROM membership"))
         later = restarted(clinic)
         respond(later, "/ServiceRequest", 401)
-        assert await is_restricted(later)
+        assert (await later.reading("result", "r")).restricted
 
 
 async def test_order_that_never_existed_does_not_prolong_a_restriction(tmp_path: Path) -> None:

@@ -533,3 +533,15 @@ async def test_corrected_fasting_status_replaces_a_document(tmp_path) -> None:
             clinic.put(fasting(code))
             await verify(clinic, app, "result")
             assert len(await waiting(app)) == count
+
+
+async def test_upgrade_withdraws_the_result_of_a_restricted_encounter(tmp_path) -> None:
+    clinic = laboratory()
+    encounter = {"resourceType": "Encounter", "id": "e"}
+    clinic.put(encounter, signed_report("Observation/o", id="stay", encounter=ref("Encounter/e")))
+    async with released(clinic, tmp_path) as (app, upgrade):
+        assert await app.states("result") == {"level": 2}
+        clinic.put(encounter | {"meta": {"security": [{"code": "V"}]}})
+        await (await upgrade()).run_for_command()
+        await app.synchronize()
+        assert await app.states("result") == {"level": 1, "withheld": 1}

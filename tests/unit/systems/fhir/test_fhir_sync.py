@@ -16,6 +16,7 @@ from support.memory.app import MemoryEnv
 from support.memory.fhir_clinic import (
     OTHER_POLICY,
     POLICY,
+    STANDALONE_FILE,
     FhirClinic,
     coded,
     coverage,
@@ -195,7 +196,8 @@ async def test_laboratory_observation_is_shown_once_with_or_without_a_report(tmp
 
     secret = value("secret", 9, meta={"security": [{"code": "NOPAT"}]}, subject=ref("Patient/p"))
     own = {"subject": ref("Patient/p")}
-    clinic = FhirClinic(patient(), value("a", 1, **own), secret, observation("pulse", valueInteger=70, **own))
+    pulse = observation("pulse", valueInteger=70, **own)
+    clinic = FhirClinic(patient(), value("a", 1, **own), secret, pulse, file=STANDALONE_FILE)
     clinic.server.now += timedelta(hours=1)
     async with clinic.synchronized(tmp_path) as app:
 

@@ -24,7 +24,16 @@ from medmost.systems.fhir.terminology import LOINC, SERVICES, STUDIES, TESTS
 from support.console.server import CONFIG, app_of
 from support.memory.app import MemoryEnv, memory_env
 from support.memory.fhir import BASE, FhirServer, Resource
-from support.memory.fhir_clinic import POLICY, FhirClinic, coded, observation, patient, ref, report
+from support.memory.fhir_clinic import (
+    POLICY,
+    STANDALONE_FILE,
+    FhirClinic,
+    coded,
+    observation,
+    patient,
+    ref,
+    report,
+)
 from support.memory.samples import document
 
 pytestmark = pytest.mark.slow
@@ -78,7 +87,7 @@ class StrictServer(FhirServer):
 
 
 def strict_clinic(*resources: Resource) -> FhirClinic:
-    clinic = FhirClinic(patient(), *resources)
+    clinic = FhirClinic(patient(), *resources, file=STANDALONE_FILE)
     clinic.server.__class__ = StrictServer
     return clinic
 

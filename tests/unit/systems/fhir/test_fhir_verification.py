@@ -385,4 +385,4 @@ async def test_the_estimate_counts_the_parts_of_linked_patients(tmp_path):
     async with verified(two_patients(values=95), tmp_path) as (app, verification):
         estimate = CostEstimate(app.context, verification.definitions, {}, 50)
         cost = await app.database.read(partial(estimate.of, promise=promise_of(verification, "all")))
-        assert (cost.requests, round(cost.searches)) == (4, 2)
+        assert (cost.requests, round(cost.searches)) == (1, 2)  # no Observations are listed

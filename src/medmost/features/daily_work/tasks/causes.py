@@ -441,6 +441,22 @@ SHARED_NUMBER_ADVICE: Final = Label(
     "mother's policy. Have the clinic enter each person's own number, or merge the cards if they describe "
     "one person. Then check again, and have a consent officer resume the suspended link."
 )
+_RESOURCE_ADVICE: Final = {
+    "no_order": Label(
+        "An order can restrict its results. Have the clinic let medmost read and search ServiceRequest. If "
+        "it never restricts orders, add “fhir: {unavailable: [ServiceRequest]}” to the system file instead. "
+        "The records are then sent automatically."
+    ),
+    "no_encounter": Label(
+        "An Encounter can restrict its records. Have the clinic let medmost read and search Encounter. If "
+        "it never restricts Encounters, add “fhir: {unavailable: [Encounter]}” to the system file instead. "
+        "The records are then sent automatically."
+    ),
+    "no_report": Label(
+        "A report can restrict its values. If the laboratory never issues reports for these values, add "
+        "“fhir: {standalone_observations: true}” to the system file."
+    ),
+}
 _OTHER_HOLDER_ADVICE: Final = Label(
     "If a newborn's card has the mother's policy number, do not revoke her link. Resume it after the child's "
     "card has its own number."
@@ -457,6 +473,8 @@ def advice_for(task: Task, lang: Lang) -> list[str]:
         return [GROUP_VISIT_ADVICE.text(lang)]
     if is_other_zone(task.detail):
         return [OTHER_ZONE_ADVICE.text(lang)]
+    if awaits_resource(task.cause, task.detail):
+        return [_RESOURCE_ADVICE[task.detail.rpartition(" ")[2]].text(lang)]
     if is_shared_number(task.cause, task.kind):
         return [SHARED_NUMBER_ADVICE.text(lang)]
     advice = list(dict.fromkeys(CAUSE_ADVICE[lang][cause] for cause in task.causes))
@@ -470,6 +488,11 @@ def advice_for(task: Task, lang: Lang) -> list[str]:
 def is_shared_number(cause: str, kind: str) -> bool:
     """Return whether a cause is about cards with one policy number, which may describe different people."""
     return cause == Reason.DUPLICATE and kind == POLICY
+
+
+def awaits_resource(cause: str, detail: str) -> bool:
+    """Return whether records wait for a FHIR resource that may restrict them. They need no correction."""
+    return cause == "invalid" and detail.rpartition(" ")[2] in _RESOURCE_ADVICE
 
 
 def is_group_visit(detail: str) -> bool:

@@ -23,6 +23,7 @@ from medmost.features.daily_work.tasks.causes import (
     SERIOUS,
     SEVERITIES,
     Party,
+    awaits_resource,
     is_for,
     is_group_visit,
     is_other_zone,
@@ -175,6 +176,8 @@ def _party(problem: Problem, is_widespread: bool) -> Party:
     reason = problem.detail.rpartition(" ")[2]
     if is_group_visit(problem.detail):
         return Party.OPERATOR
+    if awaits_resource(problem.cause, problem.detail):
+        return Party.SHIFT_LEAD
     if problem.cause in ("invalid", "refused") and (is_widespread or reason in _MAPPING_ERRORS):
         return Party.SHIFT_LEAD
     if problem.cause == "invalid" and side == Side.GOSUSLUGI:
@@ -193,6 +196,8 @@ def _key(group: Group, party: Party) -> Problem:
         return IDENTITY_REVIEW
     if is_other_zone(group.problem.detail):
         return OTHER_ZONE
+    if awaits_resource(group.problem.cause, group.problem.detail):
+        return group.problem._replace(kind="")
     if cause := _ACROSS_KINDS.get(group.problem.cause):
         return Problem(cause, "", "")
     return group.problem
@@ -223,7 +228,9 @@ def summarize(task: TaskGroups) -> Task:
         part_of=task_id(task.key) if any(task.part) else "",
         cause=first.cause,
         kind=first.kind if all(group.problem.kind == first.kind for group in groups) else "",
-        detail=first.detail if len(task.problems) == 1 or task.key == OTHER_ZONE else "",
+        detail=first.detail
+        if len(task.problems) == 1 or task.key in (OTHER_ZONE, first._replace(kind=""))
+        else "",
         severity=CRITICAL if exposed else min(severities, key=SEVERITIES.index),
         count=sum(group.size for group in groups),
         exposed=exposed,

@@ -15,6 +15,7 @@ from medmost.features.daily_work.tasks.causes import (
     OTHER_ZONE_TITLE,
     PARTY_LABELS,
     Party,
+    awaits_resource,
 )
 from medmost.features.daily_work.tasks.grouping import IDENTITY_REVIEW, OTHER_ZONE, TaskGroups
 from medmost.features.daily_work.tasks.store import Problem
@@ -83,7 +84,7 @@ def _distinctions(app: App, key: Problem, others: Iterable[Problem], lang: Lang)
 
 
 def _problem_title(app: App, problem: Problem, lang: Lang) -> str:
-    if problem.cause == "went_back":
+    if problem.cause == "went_back" or awaits_resource(problem.cause, problem.detail):
         return _detail(app, problem, lang)
     if problem == OTHER_ZONE:
         return OTHER_ZONE_TITLE.text(lang)
@@ -115,6 +116,8 @@ def _detail(app: App, problem: Problem, lang: Lang) -> str:
         return problem.detail
     if problem.cause == "went_back":
         return LOSS_LABELS[lang][problem.detail]
+    if awaits_resource(problem.cause, problem.detail):
+        return invalid_reason(problem.detail.rpartition(" ")[2], "", lang)
     if problem.cause == "link":
         return Message.of(Suspension(problem.detail)).text(lang)
     if problem.cause in ("conflict", "drift", "labels"):

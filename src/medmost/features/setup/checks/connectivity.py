@@ -27,8 +27,9 @@ from medmost.mapping.preview import REASONS
 from medmost.mapping.time_zones import SUPPORTED_ZONES
 from medmost.systems.adapter.system import DeclarativeSystem
 from medmost.systems.channels import FederalRouter
-from medmost.systems.contract import Health, MayHideDeletes, MayHideOrders, Page, System, complete_record
+from medmost.systems.contract import Health, MayHideDeletes, Page, System, complete_record
 from medmost.systems.error_mapping import root_cause
+from medmost.systems.fhir.graph import ENCOUNTER, ORDER
 from medmost.systems.fhir.system import FhirSystem
 from medmost.translation import Message
 from medmost.translation import gettext as _
@@ -122,10 +123,12 @@ async def _check_system(
         findings.findings += sample_findings.findings
     if isinstance(system, MayHideDeletes):
         await asyncio.gather(*(_check_deletes(findings, system, mapping) for mapping in mappings.values()))
-    if isinstance(system, MayHideOrders) and "result" in mappings:
-        await _check_orders(findings, system)
     if isinstance(system, FhirSystem) and "result" in mappings:
+        await _check_scope(findings, system, ORDER)
         await _check_panels(findings, system)
+        await _check_standalone(findings, system)
+    if isinstance(system, FhirSystem) and mappings.keys() & {"result", "vaccination"}:
+        await _check_scope(findings, system, ENCOUNTER)
     if subscribe is not None:
         await _check_webhooks(findings, system, subscribe)
     if limits:
@@ -167,13 +170,28 @@ async def _check_deletes(findings: FindingsBuilder, system: MayHideDeletes, mapp
         findings.add_error("DELETES", error, message, kind=kind.name)
 
 
-async def _check_orders(findings: FindingsBuilder, system: MayHideOrders) -> None:
-    message = _("orders (ServiceRequest) cannot be read, so their restrictions do not apply to results")
+async def _check_scope(findings: FindingsBuilder, system: FhirSystem, type_: str) -> None:
+    code = "ORDERS" if type_ == ORDER else "ENCOUNTERS"
+    message = _("{type} cannot be read, so the records that refer to one wait").format(type=type_)
+    advice = _(
+        "grant medmost the scope system/{type}.rs; if the clinic never restricts this type, "
+        "add “fhir: {{unavailable: [{type}]}}” to the system file instead"
+    ).format(type=type_)
     try:
-        if not await system.provides_orders():
-            findings.add("ORDERS", "warning", message, kind="result")
+        if await system.refuses(type_):
+            findings.add(code, "warning", message, advice=advice)
     except MedmostError as error:
-        findings.add_error("ORDERS", error, _("orders (ServiceRequest) cannot be read"), kind="result")
+        findings.add_error(code, error, message)
+
+
+async def _check_standalone(findings: FindingsBuilder, system: FhirSystem) -> None:
+    message = _("laboratory Observations that have had no report for over a day and are not sent: {count}")
+    try:
+        if count := await system.count_unsent_observations():
+            findings.add("STANDALONE", "warning", message.format(count=count), kind="result")
+    except MedmostError as error:
+        message = _("the Observations without a report cannot be counted ({code})").format(code=error.code)
+        findings.add("STANDALONE", "warning", message, kind="result")
 
 
 async def _check_panels(findings: FindingsBuilder, system: FhirSystem) -> None:

@@ -57,7 +57,10 @@ ADVICE: Final[dict[str, Message]] = {
         "see the fields and reasons above: fix individual records in the system itself; "
         "if most records are invalid, change the data type's mapping in kinds/ (medmost mapping try)"
     ),
-    "ORDERS": _("let medmost read and search ServiceRequest, or put labels and service codes on the results"),
+    "STANDALONE": _(
+        "if the laboratory never issues reports for some values, "
+        "add “fhir: {standalone_observations: true}” to the system file"
+    ),
     "PANELS": _("enable the search Observation?has-member on the server, and allow it for medmost"),
     "DELETES": _(
         "enable _history on the server, or mark records as entered-in-error instead of deleting them"

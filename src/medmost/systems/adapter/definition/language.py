@@ -405,7 +405,7 @@ class FhirOptions(FileSection, frozen=True):
     reserve_slots: bool = True  # False if the server itself reserves the Slot of a new Appointment
     transactions: bool = True  # False if the server declares transactions but does not apply them atomically
     unavailable: tuple[NonEmptyString, ...] = ()  # resource types, or `_history`, that a gateway blocks
-    standalone_observations: bool = True  # deliver the laboratory Observations that belong to no report
+    standalone_observations: bool = False  # deliver the laboratory Observations that belong to no report
     # The time for which such an Observation waits for a report after its last change.
     standalone_wait_seconds: Annotated[int, Meta(ge=0, le=366 * 86400)] = 3600
     # URLs of modifier extensions that do not hold a record.

@@ -15,8 +15,9 @@ from medmost.systems.fhir.datatypes import (
     local_day,
     string,
 )
-from medmost.systems.fhir.graph import Graph, Normalized
+from medmost.systems.fhir.graph import ENCOUNTER, Graph, Normalized
 from medmost.systems.fhir.identifiers import value_of
+from medmost.systems.fhir.normalize.episodes import query_of
 from medmost.systems.fhir.normalize.observations import value_text
 from medmost.systems.fhir.normalize.participants import PRIVATE, clinic_of, describe_doctor, set_extension
 from medmost.systems.fhir.terminology import VACCINE_GROUPS, VACCINES, Terminology, code_in, with_code_first
@@ -91,7 +92,9 @@ def _set_case(doc: Doc, graph: Graph) -> None:
         return
     encounter = element(doc, "encounter")
     if "identifier" not in encounter:
-        for identifier in elements(graph.resolve(encounter, doc) or {}, "identifier")[:1]:
+        query = query_of(encounter, ENCOUNTER, graph)
+        stored = next(iter(graph.lookup(query)), None) if query else graph.resolve(encounter, doc)
+        for identifier in elements(stored or {}, "identifier")[:1]:
             encounter["identifier"] = dict(identifier)
     for identifier in elements(graph.resolve(element(doc, "patient"), doc) or {}, "identifier"):
         if (

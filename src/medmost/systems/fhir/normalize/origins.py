@@ -10,6 +10,7 @@ from collections.abc import Iterator
 from medmost.domain.placeholders import HELD
 from medmost.domain.record import Doc
 from medmost.systems.fhir.graph import ORDER, Graph, Lookup, Normalized
+from medmost.systems.fhir.normalize.episodes import encounter_labels
 from medmost.systems.fhir.normalize.owners import objects, other_owners, ref_of
 
 _LINKS = {"basedOn": ORDER, "derivedFrom": "Observation"}
@@ -19,7 +20,8 @@ _LINKS = {"basedOn": ORDER, "derivedFrom": "Observation"}
 def restricting_resources(record: Normalized, resource: Doc, graph: Graph) -> tuple[list[Doc], list[Doc]]:
     """Return the other owners of a result's values, and the origins of all of them at any depth.
 
-    The origins include their own owners. They are also added to `record.related`.
+    The origins are also added to `record.related`. They are returned with their own owners, and with the
+    labels of all restricted Encounters on the way.
     """
     own = [resource, *record.parts]
     visited = {ref_of(entry) for entry in own}
@@ -30,15 +32,22 @@ def restricting_resources(record: Normalized, resource: Doc, graph: Graph) -> tu
     origins: list[Doc] = []
     while pending:
         holder, path = pending.pop()
+        labels = encounter_labels(record, holder, graph)
+        origins += labels
+        for step in path:
+            record.origins[step] += labels
         for name, query in origin_queries(holder, graph):
             if query.by == "origin" and (query.type, query.value) in seen:
                 continue
             found = graph.lookup(query)
-            if query in graph.deleted or query in graph.denied:
+            if query in graph.refused:
+                record.refused.add(query)
+                record.unread.append(query.type)
+            elif query in graph.deleted or query in graph.denied:
                 record.incomplete = True
             if query.type == ORDER or query not in graph.deleted:  # a deleted value restricts nothing
                 record.origins.setdefault(query, list(found))
-            if query in graph.denied or any(HELD in origin for origin in found):
+            if (query in graph.denied and query not in graph.refused) or any(HELD in doc for doc in found):
                 record.unread.append(name)
             for origin in found:
                 if (key := (query.type, origin.get("id"))) not in seen:

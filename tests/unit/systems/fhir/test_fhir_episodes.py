@@ -1,0 +1,168 @@
+"""A record inherits the restriction of its Encounter, and NOPAT on its Patient."""
+
+from __future__ import annotations
+
+from datetime import timedelta
+
+import pytest
+
+from medmost.domain.record import Side
+from medmost.features.setup.checks.connectivity import check
+from support.memory.fhir import Resource
+from support.memory.fhir_clinic import (
+    FILE,
+    MAPPINGS,
+    STANDALONE_FILE,
+    FhirClinic,
+    coded,
+    immunization,
+    observation,
+    patient,
+    policy,
+    ref,
+    report,
+)
+
+DURING = {"encounter": ref("Encounter/e")}
+NUMBER = {"system": "urn:cases", "value": "7"}
+
+
+def label(code: str) -> Resource:
+    return {"meta": {"security": [{"code": code}]}}
+
+
+def encounter(id_: str = "e", **members) -> Resource:
+    return {"resourceType": "Encounter", "id": id_, "identifier": [NUMBER]} | members
+
+
+def result(*values: str, **members) -> Resource:
+    return report(*values, conclusion="Норма", **members)
+
+
+async def is_restricted(clinic: FhirClinic) -> bool:
+    reading = await clinic.reading(
+        *("vaccination", "i") if "Immunization" in clinic.server.records else ("result", "r")
+    )
+    assert reading.problems == ()
+    return reading.restricted
+
+
+@pytest.mark.parametrize(
+    "resources",
+    [
+        [result(**DURING)],
+        [result(encounter={"identifier": NUMBER})],
+        [observation(valueInteger=5, **DURING), result("Observation/o")],
+        [result("#o", contained=[observation(valueInteger=5, **DURING)])],
+        [{"resourceType": "ServiceRequest", "id": "s"} | DURING, result(basedOn=[ref("ServiceRequest/s")])],
+        [immunization(**DURING)],
+    ],
+)
+async def test_label_of_an_encounter_reaches_its_records(resources: list[Resource]) -> None:
+    clinic = FhirClinic(patient(), *resources)
+    assert not await is_restricted(clinic)  # the reference is dangling
+    for code, expected in {"N": False, "R": True, "V": True, "NOPAT": True}.items():
+        clinic.put(encounter(**label(code)))
+        assert await is_restricted(clinic) == expected
+    clinic.put(encounter(contained=[{"resourceType": "Condition", "id": "c"} | label("V")]))
+    assert not await is_restricted(clinic)
+
+
+@pytest.mark.parametrize(
+    "resources",
+    [
+        [result()],
+        [immunization()],
+        [result(subject={"identifier": policy()})],
+        [
+            result(subject=ref("Patient/old")),
+            patient("old", link=[{"type": "replaced-by", "other": ref("Patient/p")}]),
+        ],
+    ],
+)
+async def test_only_nopat_is_inherited_from_a_patient(resources: list[Resource]) -> None:
+    clinic = FhirClinic(*resources)
+    for code in ("R", "V", "NOPAT"):
+        clinic.put(patient(**label(code)))
+        assert await is_restricted(clinic) == (code == "NOPAT")
+
+
+async def test_edit_of_an_encounter_is_no_new_version_of_its_result() -> None:
+    clinic = FhirClinic(patient(), encounter(), result(**DURING))
+    before = await clinic.record("result", "r")
+    clinic.put(encounter(status="finished"))
+    after = await clinic.record("result", "r")
+    assert (after.version, after.doc) == (before.version, before.doc)
+
+
+@pytest.mark.parametrize("record", [result(**DURING), immunization(**DURING)])
+async def test_deleted_encounter_keeps_its_record_withheld(tmp_path, record: Resource) -> None:
+    clinic = FhirClinic(patient(), encounter(**label("V")), record)
+    async with clinic.synchronized(tmp_path):
+        clinic.server.remove("Encounter", "e")
+        assert await is_restricted(clinic)
+        clinic.put(encounter())
+        assert not await is_restricted(clinic)
+
+
+async def test_server_without_encounters_holds_nothing() -> None:
+    clinic = FhirClinic(patient(), result(**DURING))
+    server = clinic.server
+    server.ignores.add("type history")  # its capabilities list only the stored types
+    server.before = lambda request: server.reject(404, "no") if "/Encounter" in request.url else None
+    assert not await is_restricted(clinic)
+
+
+@pytest.mark.parametrize(("status", "held_for"), [(401, "Encounter"), (403, "Encounter"), (500, "encounter")])
+async def test_one_failing_encounter_holds_only_its_record(status: int, held_for: str) -> None:
+    other = result(id="other", encounter=ref("Encounter/other"))
+    clinic = FhirClinic(patient(), encounter(), encounter("other"), result(**DURING), other)
+    clinic.server.reject_pages_with("Encounter", {"e"}, status)
+    records = await clinic.system.read_many("result", ["r", "other"])
+    unread = {record.ref: (record.doc or {})["medmost"].get("unread") for record in records}
+    assert unread == {"r": [held_for], "other": None}
+
+
+@pytest.mark.parametrize("is_logical", [False, True])
+async def test_encounters_add_one_request_to_a_page(is_logical: bool) -> None:
+    async def count_requests(*, has_encounters: bool) -> int:
+        clinic = FhirClinic(patient())
+        clinic.server.page_size = 200
+        for n in range(60):
+            links = []
+            for name in (f"e{n}", f"value{n}"):
+                number = NUMBER | {"value": name}
+                clinic.put(encounter(name, identifier=[number]))
+                link = {"identifier": number} if is_logical else ref(f"Encounter/{name}")
+                links.append({"encounter": link} if has_encounters else {})
+            value = observation(f"o{n}", valueInteger=n, **links[1])
+            clinic.put(value, result(f"Observation/o{n}", id=f"r{n}", **links[0]))
+        assert [len(page.observations) async for page in clinic.system.everything("result")] == [60]
+        return len(clinic.server.requested_urls)
+
+    assert await count_requests(has_encounters=True) == await count_requests(has_encounters=False) + 1
+
+
+async def test_check_names_the_missing_scope() -> None:
+    clinic = FhirClinic(patient())
+    server = clinic.server
+    server.before = lambda request: server.reject(403, "no") if "/Encounter" in request.url else None
+    findings = (await check({"vaccination": MAPPINGS["vaccination"]}, {Side.EMIAS: clinic.system})).findings
+    (finding,) = (finding for finding in findings if finding.code == "MM-CHECK-ENCOUNTERS")
+    assert "system/Encounter.rs" in str(finding)
+
+
+@pytest.mark.parametrize("file", [FILE, STANDALONE_FILE])
+async def test_check_counts_old_observations_without_a_report(file) -> None:
+    def value(id_: str, **members) -> Resource:
+        return observation(id_, valueInteger=5, category=[coded("laboratory")], **members)
+
+    values = [value("a"), value("b"), value("reported"), value("void", status="entered-in-error")]
+    clinic = FhirClinic(patient(), *values, observation("pulse"), report("Observation/reported"), file=file)
+    clinic.server.now += timedelta(days=2)
+    clinic.put(value("new"))
+    findings = (await check({"result": MAPPINGS["result"]}, {Side.EMIAS: clinic.system})).findings
+    texts = [str(finding) for finding in findings if finding.code == "MM-CHECK-STANDALONE"]
+    assert ["sent: 2" in text and "standalone_observations: true" in text for text in texts] == [True] * (
+        file is FILE
+    )

@@ -10,7 +10,10 @@ from benchmarks.scale.installation import Installation
 from benchmarks.scale.multiply import LAST_COPY
 from benchmarks.scale.town import PILOT_KIND, UNSIGNED
 from medmost.domain.record import Side
+from medmost.features.daily_work.tasks.grouping import task_id
+from medmost.features.daily_work.tasks.store import Problem
 from medmost.store.controls import comparisons, drift, safety_stops
+from medmost.store.records import sentences
 from medmost_demo.channel_activity import export
 from medmost_demo.demo import consents
 
@@ -98,6 +101,17 @@ async def safety_stop(city: Installation) -> Any:
         )
     )
     return city.sql("SELECT MAX(id) FROM brake")[0]
+
+
+async def sentence_task(city: Installation) -> Any:
+    (pair,) = city.sql("SELECT MIN(id) FROM pair WHERE kind = 'result'")
+
+    def repeat(tx: Any) -> None:
+        sentences.replace_entries(tx, pair, [sentences.Entry("footer", 1, 1, None)])
+        sentences.add_repeated(tx, "footer", city.app.context.clock.now())
+
+    await city.app.database.write(repeat)
+    return task_id(Problem("sentence", "result", "footer"))
 
 
 async def schema_change(city: Installation) -> Any:

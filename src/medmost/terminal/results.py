@@ -32,6 +32,7 @@ CONFIRMATIONS: Final = {
     "resolved": _("Conflict resolved"),
     "resumed": _("Resumed"),
     "retried": _("Queued for retry"),
+    "reveals_test": _("The copies are being withdrawn, task"),
     "revoked": _("Consent revoked, link"),
     "signed": _("Signature accepted, document"),
     "run": _("Signed off, run"),

@@ -50,6 +50,7 @@ CONFIRMATION_LABELS: Final = Choices(
         "read_new": Label("New or changed records were read from EMIAS."),
         "read_nothing": Label("No new records were read for this patient."),
         "released": Label("Checked. The record is released."),
+        "sentence_confirmed": Label("Confirmed. The copies are being withdrawn."),
         "reopened": Label("The record is back in its task."),
         "report_decided": Label("The decision was saved. The citizen will see it on their page."),
         "resolved": Label("Conflict resolved."),

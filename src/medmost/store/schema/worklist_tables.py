@@ -27,6 +27,27 @@ record_gap = Table(
     Index("record_gap_parent", "parent", "pair"),
 )
 
+result_sentence = Table(
+    "result_sentence",  # see `store.records.sentences`
+    metadata,
+    Column("pair", INT64, primary_key=True, autoincrement=False),
+    Column("sentence", String, primary_key=True),
+    Column("has_values", INT64, nullable=False),
+    Column("keeps_copy", INT64, nullable=False),
+    Column("added_at", Float),
+    Index("result_sentence_values", "sentence", "has_values", "pair"),
+    Index("result_sentence_copies", "sentence", "keeps_copy", "pair"),
+    Index("result_sentence_added", "sentence", "added_at", **where("added_at is not null")),
+)
+
+repeated_sentence = Table(
+    "repeated_sentence",
+    metadata,
+    Column("sentence", String, primary_key=True),
+    Column("found_at", Float, nullable=False),
+    Column("confirmed_at", Float),
+)
+
 record_clinic = Table(
     "record_clinic",  # see `sync.pairs.clinics`
     metadata,

@@ -145,7 +145,8 @@ def remap_pair(
     )
     for side in BOTH:
         changed = changed or after[side] != _stored(pair.side(side))
-    if not changed:
+    # A sentence may now be listed, although another one still restricts the result.
+    if not (changed or pair.sentences):
         return False
     pair.emias.edits = pairing.undelivered_edits(pair.emias)
     for held_side, name in was_held:

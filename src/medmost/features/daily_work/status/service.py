@@ -18,6 +18,7 @@ from medmost.features.rollout.stages.monitor import TrialMonitor
 from medmost.operations.progress import Progress
 from medmost.store.database import timed_read
 from medmost.store.records import deliveries
+from medmost.sync.engine.repeated_sentences import RepeatedSentences
 from medmost.sync.inbound.poll import PollResult
 from medmost.sync.remapping.end_dates import apply_end_dates
 from medmost.sync.rereads import connections
@@ -69,6 +70,8 @@ async def _after_polling(app: App, poll_results: dict[tuple[Side, str], PollResu
     ).items():
         poll_results[Side.EMIAS, kind].error = error
     await link_waiting(app)
+    if await RepeatedSentences(app.context, app.database).review(waits=False):
+        app.wakeup.notify("deliver.gosuslugi")
     await apply_end_dates(app.context, app.database)
     await TrialMonitor(app.engine, app.config.gate).check()
 

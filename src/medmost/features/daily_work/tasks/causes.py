@@ -18,6 +18,7 @@ from medmost.i18n.names import Lang
 from medmost.operations.rights import Right
 
 CRITICAL, SERIOUS, MINOR = SEVERITIES = ("critical", "serious", "minor")
+SENTENCE: Final = "sentence"
 
 
 class Party(StrEnum):
@@ -143,6 +144,18 @@ CAUSES: Final = {
         ),
         Party.SHIFT_LEAD,
         CRITICAL,
+    ),
+    SENTENCE: Cause(
+        Label("a repeated sentence mentions HIV"),
+        "",
+        Label(
+            "New results with this sentence wait, and their existing copies stay. If it is a standard text "
+            "that says nothing about the patient, add it to legal.standard_sentences and restart medmost to "
+            "release them. If it reveals a test, even a negative one, confirm that with the button or with "
+            "“medmost tasks ID --reveals-test”. The copies are then withdrawn."
+        ),
+        severity=CRITICAL,
+        command="tasks --reveals-test",
     ),
     "labels": Cause(
         Label("new records are waiting, because labels cannot be read"),

@@ -14,7 +14,7 @@ from medmost.app import TEMPLATES_DIR, App
 from medmost.domain.consent import Suspension
 from medmost.domain.errors import Fatal
 from medmost.domain.merge import WHOLE_RECORD
-from medmost.domain.reasons import Reason, reasons_of
+from medmost.domain.reasons import RESTRICTING, reasons_of
 from medmost.domain.record import Side
 from medmost.domain.rollout.double_entry import organization
 from medmost.domain.states import PairState
@@ -184,7 +184,7 @@ def _may_be_restricted(app: App, row: PairRow) -> bool:
     """Return whether a record is restricted, or has an invalid value in a field that can restrict it."""
     mapping = app.context.mappings[row.pair.kind]
     rules = (rule for problem in row.pair.emias.problems for rule in field_rules(mapping, problem.field))
-    return Reason.RESTRICTED in reasons_of(row.pair) or any(rule and rule.withhold for rule in rules)
+    return not RESTRICTING.isdisjoint(reasons_of(row.pair)) or any(rule and rule.withhold for rule in rules)
 
 
 def _once_per_request(items: Iterable[ItemRefs]) -> list[ItemRefs]:

@@ -15,6 +15,7 @@ from medmost.features.citizens.links.evidence import differing_attributes
 from medmost.features.common.clinic_names import clinic_names
 from medmost.features.common.service import append_journal_entry, resolve_kinds
 from medmost.features.daily_work.tasks import grouping, letters, snapshot, store, titles
+from medmost.features.daily_work.tasks.causes import SENTENCE
 from medmost.features.daily_work.tasks.grouping import TaskFilter, TaskGroups
 from medmost.features.daily_work.tasks.schemas import (
     LETTER_WAIT_DAYS,
@@ -22,6 +23,7 @@ from medmost.features.daily_work.tasks.schemas import (
     URGENT_WAIT_DAYS,
     AcceptedRecord,
     AcceptRecords,
+    ConfirmSentence,
     ListAccepted,
     ListTaskRefs,
     ListTasks,
@@ -43,12 +45,15 @@ from medmost.i18n.formatting import at
 from medmost.i18n.labels import Label
 from medmost.i18n.names import Lang
 from medmost.logging import mask
+from medmost.operations.rights import Right
+from medmost.operations.viewer import VIEWER, viewer_may
 from medmost.store.controls import drift, held_changes, hold_scopes, safety_stops, task_notes
 from medmost.store.controls.safety_stops import SafetyStopRow
 from medmost.store.controls.task_items import ACCEPTED
 from medmost.store.history import journal
-from medmost.store.records import causes, links, outdated_copies, pairs
+from medmost.store.records import causes, links, outdated_copies, pairs, sentences
 from medmost.store.transaction import Transaction, lock_exclusive
+from medmost.sync.engine.repeated_sentences import RepeatedSentences, text_and_clinic
 from medmost.sync.rereads.patient_links import personal_kinds
 from medmost.translation import Message
 from medmost.translation import gettext as _
@@ -295,6 +300,26 @@ async def accept_records(app: App, request: AcceptRecords) -> int:
     return await app.database.write(write)
 
 
+async def confirm_sentence(app: App, request: ConfirmSentence) -> dict[str, str]:
+    """Record that a repeated sentence reveals a test, and plan the withdrawal of the copies that have it.
+
+    Raises:
+        Fatal: MM-TASK-INPUT if the task has another cause.
+    """
+
+    def write(tx: Transaction) -> None:
+        task = _get_task(tx, app, request.task)
+        if task.key.cause != SENTENCE:
+            raise Fatal("MM-TASK-INPUT", _("this task is not about a repeated sentence"))
+        sentences.confirm(tx, task.key.detail, task.now)
+        append_journal_entry(tx, app, {"act": "task.confirm", "actor": request.actor, "id": task.id})
+
+    await app.database.write(write)
+    if not app.engine.running:  # a service does this in the background
+        await RepeatedSentences(app.context, app.database).review()
+    return {"reveals_test": request.task}
+
+
 async def reopen_record(app: App, request: ReopenRecord) -> None:
     """End the acceptance of a record, if it has one."""
 
@@ -359,9 +384,21 @@ def _describe(
             lang: titles.title(app, task, names, lang, others=keys, held_clinics=held_clinics)
             for lang in _LANGUAGES
         }
+        if task.key.cause == SENTENCE:
+            suffix = _sentence_and_clinic(tx, app, task.key.detail)
+            summary.title = {lang: title + suffix for lang, title in summary.title.items()}
         summary.description = {lang: titles.description(app, task, lang) for lang in _LANGUAGES}
         described.append(summary)
     return described
+
+
+def _sentence_and_clinic(tx: Transaction, app: App, id_: str) -> str:
+    """Return the end of a task's title. The sentence may be a finding, so a role needs access to values."""
+    text, clinic = text_and_clinic(tx, app.context, id_)
+    viewer = VIEWER.get()
+    is_command = viewer is None or not viewer.rights
+    quoted = f": «{text}»" if text and (is_command or viewer_may(Right.VALUES)) else ""
+    return quoted + (f" · {clinic_names(tx, app, [clinic]).get(clinic, clinic)}" if clinic else "")
 
 
 def _held_clinics(tx: Transaction, task: TaskGroups, stops: Iterable[SafetyStopRow]) -> list[str]:

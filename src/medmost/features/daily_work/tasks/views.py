@@ -37,6 +37,7 @@ from medmost.features.daily_work.tasks.schemas import (
     MAX_NOTE_LENGTH,
     URGENT_WAIT_DAYS,
     AcceptRecords,
+    ConfirmSentence,
     ListTasks,
     Recipient,
     ReopenRecord,
@@ -294,6 +295,17 @@ async def write_letter(request: WebRequest, ports: Ports, task: FromPath[str]) -
         return await _task_page(request, ports, task, error, dates)
     address = task_address(_filters(request) | {"task": saved.id}, said="letter_written", letter=recipient)
     return Redirect(address, status_code=303)
+
+
+@post("/tasks/{task:str}/confirm", include_in_schema=False, opt=WORK, status_code=200)
+async def confirm_sentence(
+    request: WebRequest, ports: Ports, task: FromPath[str]
+) -> Response[str] | Redirect:
+    try:
+        await ports.run(ConfirmSentence(task))
+    except Fatal as error:
+        return await _task_page(request, ports, task, error)
+    return Redirect(task_address({"task": task}, said="sentence_confirmed"), status_code=303)
 
 
 @post("/pairs/accept", include_in_schema=False, opt=WORK, status_code=200)

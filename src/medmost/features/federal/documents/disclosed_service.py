@@ -9,8 +9,8 @@ from typing import Final, NamedTuple
 from medmost.app import App
 from medmost.domain.marks import RESULT, specimen_notes_in
 from medmost.domain.placeholders import HELD
-from medmost.domain.reasons import Reason, reasons_of
-from medmost.domain.record import Doc, Pair, Side
+from medmost.domain.reasons import RESTRICTING, reasons_of
+from medmost.domain.record import Doc, Pair, Reading, Side
 from medmost.domain.states import DocumentState
 from medmost.features.federal.documents.cda.parse import organization_and_patient
 from medmost.features.federal.documents.schemas import (
@@ -20,12 +20,14 @@ from medmost.features.federal.documents.schemas import (
     ListDisclosed,
 )
 from medmost.features.federal.documents.signing_queue import fields_to_send
-from medmost.mapping.restrictions import read_copy
+from medmost.mapping.restrictions import read_copy, sentences_in
 from medmost.store.channels import documents
 from medmost.store.channels.documents import StoredDocument
+from medmost.store.records import sentences
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.disclosures import shared_specimens
+from medmost.sync.pairs.kept_copies import sentence_digests, sentence_ids
 from medmost.sync.pairs.working_set import WorkingSet
 from medmost.systems.contract import ComposesRecords
 from medmost.systems.http.limits import request_purpose
@@ -47,6 +49,7 @@ async def list_disclosed(app: App, _request: ListDisclosed) -> DisclosedDocument
     """Search every document that was sent. The clinic's FHIR server shows which results share a specimen."""
     rows = []
     after = 0
+    undecided = await app.database.read(sentences.undecided)
     while RESULT in app.context.mappings:
         page = await app.database.read(
             partial(documents.page, cipher=app.context.cipher, after=after, limit=BATCH_SIZE)
@@ -58,12 +61,12 @@ async def list_disclosed(app: App, _request: ListDisclosed) -> DisclosedDocument
         noted = []
         for document in filter(_is_sent_result, page):
             fields = fields_to_send(app.context, RESULT, document.contents.record or {})
-            if read_copy(app.context.mappings[RESULT].rule, fields).restricted:
+            if _discloses(app.context, read_copy(app.context.mappings[RESULT].rule, fields), undecided):
                 rows.append(_line(document, "test"))
             elif RESULT in app.context.normalized_kinds:
                 others.append(document)
                 noted += [document] if specimen_notes_in(fields) else []
-        named = await _named_only_at_clinic(app, others)
+        named = await _named_only_at_clinic(app, others, undecided)
         rows += [_line(document, "test") for document in named]
         noted = [document for document in noted if document not in named]
         rows += [_line(document, "note") for document in await _with_shared_specimen(app, noted)]
@@ -74,17 +77,36 @@ def _is_sent_result(document: StoredDocument) -> bool:
     return document.kind == RESULT and document.state in (DocumentState.SENT, DocumentState.REGISTERED)
 
 
-async def _named_only_at_clinic(app: App, sent: list[StoredDocument]) -> list[StoredDocument]:
-    """Return the documents whose test is withheld by a name that no copy shows, such as that of its code."""
+def _discloses(context: Context, reading: Reading, undecided: set[str]) -> bool:
+    """Return whether a result is restricted by anything but repeated sentences that await a decision."""
+    ids = sentence_ids(context, sentence_digests(reading))
+    return reading.restricted and not (ids and undecided.issuperset(ids))
+
+
+async def _named_only_at_clinic(
+    app: App, sent: list[StoredDocument], undecided: set[str]
+) -> list[StoredDocument]:
+    """Return the documents whose test is withheld by a name that no copy shows, such as that of its code.
+
+    A sentence counts if it is in a document's note, and the clinic's result shows that the note is its own.
+    """
     refs = await app.database.read(partial(_withheld_refs, context=app.context, sent=sent))
     mapping = app.context.mappings[RESULT]
     readings = {ref: mapping.read(Side.EMIAS, doc) for ref, doc in (await _read(app, refs.values())).items()}
-    named = {
-        ref
-        for ref, reading in readings.items()
-        if reading.is_restricted_by_name and not read_copy(mapping.rule, reading.fields).restricted
-    }
-    return [document for document in sent if refs.get(document.pair) in named]
+
+    def is_named(document: StoredDocument) -> bool:
+        reading = readings.get(refs.get(document.pair, ""))
+        if reading is None or not (
+            reading.is_restricted_by_name and _discloses(app.context, reading, undecided)
+        ):
+            return False
+        if reading.sentences:
+            shown = sentences_in(fields_to_send(app.context, RESULT, document.contents.record or {}))
+            return not set(reading.sentences).isdisjoint(shown)
+        copy = read_copy(mapping.rule, reading.fields)
+        return not copy.restricted or bool(copy.sentences)
+
+    return list(filter(is_named, sent))
 
 
 def _withheld_refs(tx: Transaction, context: Context, sent: list[StoredDocument]) -> dict[int, str]:
@@ -132,9 +154,7 @@ def _candidates(tx: Transaction, context: Context, noted: list[StoredDocument]) 
         rows = work.personal_records(work.group(document.patient)) if document.patient else []
         results = {row.pair.id: row.pair for row in rows if row.pair.kind == RESULT and row.pair.emias.ref}
         own = results.pop(document.pair, None)
-        withheld = {
-            pair.emias.ref or "" for pair in results.values() if Reason.RESTRICTED in reasons_of(pair)
-        }
+        withheld = {pair.emias.ref or "" for pair in results.values() if reasons_of(pair) & RESTRICTING}
         unknown = {pair.emias.ref or "" for pair in results.values() if _may_be_withheld(context, pair)}
         if refs := sorted(withheld | unknown):
             candidates.append(_Noted(document, (own and own.emias.ref) or "", refs, withheld))

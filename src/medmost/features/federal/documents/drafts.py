@@ -13,7 +13,7 @@ import msgspec
 
 from medmost.domain.errors import Fatal, Refused
 from medmost.domain.kinds import Kind
-from medmost.domain.reasons import Reason, reasons_of
+from medmost.domain.reasons import RESTRICTING, reasons_of
 from medmost.domain.record import Doc, Fields, Side
 from medmost.domain.values.moscow_time import MOSCOW
 from medmost.features.federal.documents.cda.coder import ClinicCodes, UncodedValue
@@ -345,7 +345,7 @@ class DraftBuilder:
         """
         drafts = {}
         for id_, row in self._context.load_pairs(tx, ids).items():
-            if Reason.RESTRICTED in reasons_of(row.pair):
+            if reasons_of(row.pair) & RESTRICTING:
                 continue
             with suppress(Refused):
                 draft = self.build(tx, row, 1)

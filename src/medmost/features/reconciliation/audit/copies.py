@@ -39,6 +39,7 @@ from medmost.sync.matching.returned_copies import (
 )
 from medmost.sync.pairs.authorization import consent_of, visibility_of
 from medmost.sync.pairs.context import Context, MappedObservation
+from medmost.sync.pairs.kept_copies import sentence_digests
 from medmost.sync.pairs.patient_cards import is_on_unknown_card
 from medmost.sync.pairs.planning import plan_pair
 from medmost.sync.pairs.replan import update_owner
@@ -282,6 +283,9 @@ def _classify(work: WorkingSet, copy: MappedObservation, source: MappedObservati
             summary_of_read(work.context, pair, record, is_reworded=is_reworded) if record.reading else None
         )
         apply_summary(pair.side(record.observation.side), record.observation, record.reading, summary)
+    if row is not None and source is not None and pair.keeps_copy:
+        is_same = source.reading is not None and sentence_digests(source.reading) == pair.sentences
+        pair.keeps_copy = is_same and source.observation.version == row.pair.emias.version
     owner = None if source is None else source.patient_index
     if (
         was_synchronized(pair)

@@ -281,6 +281,7 @@ class _Checker:
         problems: list[str] = []
         if is_canceled_result(collection, e):
             e = e | {"conclusion": None, "documentUrl": None}  # `Outcome.check_copies` also checks the rows
+            g = {"Показатели": []} | g  # a create omits an empty list
         if collection == "requests":
             problems += self._check_histories(name, g, e)
         else:

@@ -30,7 +30,7 @@ from medmost.store.records.ended_consents import ConsentHistory
 from medmost.sync.inbound import unstored_versions, webhooks
 from medmost.sync.outbound import final_rejections, read_backs, send
 from medmost.sync.outbound.attempt import Attempt
-from medmost.sync.pairs import first_copies, planning
+from medmost.sync.pairs import planning
 from medmost.systems.adapter.system import DeclarativeSystem
 from medmost.systems.contract import Write
 from medmost.systems.http.limits import CallLimits
@@ -358,11 +358,6 @@ def hold_blocks_retraction(patch: Patch) -> None:
 @violates("outdated", "results", busy=True)
 def canceled_copy_keeps_values(patch: Patch) -> None:
     patch(canceled_results, "CLEARED", ("conclusion",))
-
-
-@violates("outdated", "results", busy=True)
-def canceled_result_gets_first_copy(patch: Patch) -> None:
-    patch(first_copies, "is_recalled", lambda _: False)
 
 
 @violates("not-booked", "visits", ("schedule shortened",), busy=True)

@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import copy
+from dataclasses import replace
 from types import SimpleNamespace
 
 import pytest
 
 from simulation.documents import DOCTORS, new_document
 from simulation.faults import SYSTEM_RESTORE
+from simulation.outcome_invariants import Outcome
 from simulation.reason_invariants import _leaves_twin
 from simulation.restores import RestoreSimulation
 from simulation.runner import Plan, Simulation
@@ -109,3 +111,19 @@ def test_reopened_visit_excuses_only_the_cancellation_of_its_own_copy(simulation
     simulation.users.reopen()
     assert emias.doc("visits", successor)["status"] == "BOOKED"
     assert set(simulation.log.statuses) == {("gosuslugi", other)}
+
+
+@pytest.mark.parametrize("simulation", [Simulation], indirect=True)
+@pytest.mark.parametrize("had_copy", [True, False])
+@pytest.mark.parametrize("shown", [{}, {"Заключение": "1"}, {"Ссылка": "2"}, {"Показатели": [{"Код": "3"}]}])
+def test_only_an_empty_copy_that_is_not_the_first_may_be_canceled(simulation, had_copy, shown):
+    portal = simulation.systems["gosuslugi"]
+    values = {"title": LABEL, "conclusion": ""}
+    final = new_document("gosuslugi", "results", simulation.patients[0], "d-1", values)
+    if had_copy:
+        portal.user_delete("results", portal.user_create("results", final))
+    ref = portal.user_create("results", final | {"Статус": "Отменён"} | shown)
+    versions = simulation.log.history.versions["gosuslugi", "results", ref]
+    versions[0] = replace(versions[0], by="medmost", at=versions[0].at + 1)
+    problems = Outcome(simulation.log, simulation.systems, ("results",)).check_canceled_writes()
+    assert len(list(problems)) == bool(shown) + (not had_copy)

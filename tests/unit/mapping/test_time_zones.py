@@ -17,7 +17,7 @@ from medmost.mapping.load import load_mappings
 from medmost.store.controls import drift, safety_stops
 from medmost.sync.remapping.mapping_versions import check_mapping_versions
 from support.config_files import load_with
-from support.memory.app import mappings, memory_env
+from support.memory.app import MemoryEnv, mappings, memory_env
 from support.memory.erasure import ANNA, policy
 from support.memory.fhir_clinic import FhirClinic, appointment, directory, slot
 
@@ -26,6 +26,11 @@ def record(kind: str, start: str = "", **fields: Any) -> dict[str, Any]:
     examples = {rule.name: rule.example for rule in mappings()[kind].rule.fields}
     doc = mappings()[kind].write(Side.EMIAS, examples | fields, None)
     return doc | {"startTime": start, "endTime": start} if start else doc
+
+
+def booked(env: MemoryEnv) -> int:
+    copies = (env.gosuslugi.doc("visit", ref) for ref in env.gosuslugi.refs("visit"))
+    return sum(copy["Статус записи"] == "Записан" for copy in copies)
 
 
 @pytest.mark.parametrize(
@@ -65,17 +70,20 @@ async def test_held_records_share_a_task_whose_line_releases_them(tmp_path: Path
         env.emias.put("policy", policy(Side.EMIAS, ANNA))
         await env.synchronize()
         await env.link(ANNA)
+        published = env.emias.put("visit", record("visit", "2036-11-23T06:00:00+03:00"))
+        await env.synchronize()
+        env.emias.edit("visit", published, startTime="2036-11-23T08:00:00+05:00")
         for kind in ("slot", "visit"):
             for hour in range(10, 18):
                 env.emias.put(kind, record(kind, f"2036-11-23T{hour}:00:00+05:00"))
         await env.synchronize()
-        assert env.gosuslugi.refs("slot") == env.gosuslugi.refs("visit") == []
+        assert (env.gosuslugi.refs("slot"), booked(env)) == ([], 0)
         assert await env.database.read(drift.active) == []
         (task,) = await env.database.read(lambda tx: grouping.current(tx, None, env.context.clock.now()))
         app: Any = SimpleNamespace(context=env.context)
         assert "time zone" in title(app, task, {}, "en", others=(), held_clinics=())
         summary = grouping.summarize(task)
-        assert (summary.count, summary.parties) == (16, ["shift_lead"])
+        assert (summary.count, summary.parties) == (17, ["shift_lead"])
 
     line = "time_zone: Europe/Moscow"
     assert line in advice_for(summary, "en")[0]
@@ -87,4 +95,4 @@ async def test_held_records_share_a_task_whose_line_releases_them(tmp_path: Path
         await check_mapping_versions(env.context, env.database)
         await env.synchronize()
         assert await env.database.read(safety_stops.active) == []
-        assert (await env.states("slot"), await env.states("visit")) == ({"level": 8}, {"level": 8})
+        assert (await env.states("slot"), booked(env)) == ({"level": 8}, 9)

@@ -45,7 +45,7 @@ IDENTITY_REVIEW: Final = Problem("identity", POLICY, "review")
 OTHER_ZONE: Final = Problem("invalid", "", "zone")
 """The key of the task for all visits and slots outside Moscow's time zone."""
 
-_MAPPING_ERRORS: Final = ("unknown_code", "unmapped", "failed", "zone")
+_MAPPING_ERRORS: Final = ("unknown_code", "unmapped", "failed")
 _IDENTITY_STEPS: Final = {
     Problem("quarantined", POLICY, ""),
     Problem("identity", POLICY, ""),
@@ -174,6 +174,8 @@ def current(tx: Transaction, kinds: Collection[str] | None, now: float) -> list[
 def _party(problem: Problem, is_widespread: bool) -> Party:
     side = problem.detail.partition(" ")[0]
     reason = problem.detail.rpartition(" ")[2]
+    if is_other_zone(problem.detail):
+        return Party.SHIFT_LEAD
     if is_group_visit(problem.detail):
         return Party.OPERATOR
     if awaits_resource(problem.cause, problem.detail):

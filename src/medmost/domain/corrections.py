@@ -10,7 +10,7 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
-from medmost.domain.findings import Statement, cells_of, compare, digest
+from medmost.domain.findings import Statement, cells_of, changed_defects, compare, digest
 from medmost.domain.kinds import Field, Kind
 from medmost.domain.marks import (
     CONCLUSION,
@@ -76,7 +76,8 @@ def _change(shown: Shown, statement: Statement) -> Change | None:
     if (notes := statement.still_shown(shown.notes)) is not None and statement.notes is not None:
         before = replace(before, lines=before.lines + notes)
         after = replace(after, lines=after.lines + statement.notes)
-    change = compare(before, after)
+    removed, added = changed_defects(shown.shared_notes, statement.shared_notes)
+    change = compare(replace(before, rows=before.rows + removed), replace(after, rows=after.rows + added))
     return Change.CORRECTED if Change.CORRECTED in (change, shown.difference) else change or shown.difference
 
 

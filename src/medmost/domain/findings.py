@@ -16,8 +16,8 @@ from typing import Any, Final, NamedTuple
 
 import msgspec
 
-from medmost.domain.marks import NOTE_NOT_SHOWN, ROWS, lines_of, mentions
-from medmost.domain.record import Change, Fields, Findings
+from medmost.domain.marks import NOTE_NOT_SHOWN, ROWS, is_hidden_note, lines_of, mentions, specimen_notes_in
+from medmost.domain.record import Change, Fields, Findings, SharedNotes
 from medmost.domain.values.normalize import amount
 
 STATED: Final = "stated"
@@ -44,9 +44,10 @@ class Statement(NamedTuple):
             have them.
         notes: The digests of the lines of the notes on the specimens and the report, in order. They are
             compared only if both versions have them.
-        hidden_notes: The digests that release 0.10.0 gave the notes on shared specimens. These notes are not
-            shown, so they are not findings. It is None if there are no notes, or if an earlier release has
-            worded the document.
+        hidden_notes: The digests that release 0.10.0 gave the notes on shared specimens, which `notes` omits.
+            It is None if there are no notes, or if an earlier release has worded the document.
+        shared_notes: The notes on shared specimens. Those that are shown are findings. They are compared only
+            if both versions have them, because release 0.11.0 stored no changes of them.
         details: The lines and the parts of names that state a method or a fasting status. Adding one changes
             no finding, but replacing one does.
     """
@@ -62,6 +63,7 @@ class Statement(NamedTuple):
     notes: tuple[bytes, ...] | None = None
     hidden_notes: tuple[bytes, ...] | None = None
     details: Sequence[str] = ()
+    shared_notes: SharedNotes | None = None
 
     def still_shown(self, earlier_notes: tuple[bytes, ...] | None) -> tuple[bytes, ...] | None:
         """Return the `notes` of an earlier statement without those that this one hides."""
@@ -73,11 +75,29 @@ class Statement(NamedTuple):
     def agrees_with(self, other: Statement) -> bool:
         """Return whether a later statement has the same findings."""
         notes = (other.still_shown(self.notes), other.notes)
-        details = ((self.facts, other.facts), (self.conditions, other.conditions), notes)
+        defects = changed_defects(self.shared_notes, other.shared_notes)
+        details = ((self.facts, other.facts), (self.conditions, other.conditions), notes, defects)
         has_same_details = all(None in both or both[0] == both[1] for both in details)
         return (
             has_same_details and self.findings == other.findings and set(self.details) <= set(other.details)
         )
+
+
+def changed_defects(
+    before: SharedNotes | None, after: SharedNotes | None
+) -> tuple[tuple[bytes, ...], tuple[bytes, ...]]:
+    """Return the shown notes that the clinic has removed and added. A new vocabulary changes neither."""
+    if before is None or after is None:
+        return (), ()
+    return _absent(before.shown, after), _absent(after.shown, before)
+
+
+def has_new_hidden_note(before: SharedNotes | None, after: SharedNotes | None) -> bool:
+    return before is not None and after is not None and bool(_absent(after.hidden, before))
+
+
+def _absent(notes: tuple[bytes, ...], other: SharedNotes) -> tuple[bytes, ...]:
+    return tuple(note for note in notes if note not in (*other.shown, *other.hidden))
 
 
 def digest(finding: Any) -> bytes:
@@ -132,7 +152,7 @@ def compare_wordings(
     rows = fields.get(ROWS) or ()
     texts = [*lines, *(f"{_name(row)}: {row.get('value') or ''}" for row in rows), ""]
     phrases = {phrase for text in (*texts, *statement.context) for phrase in _phrases(text)}
-    for line in set(lines_of(copy)) - set(lines):
+    for line in set(lines_of(copy)) - {*lines, *filter(is_hidden_note, lines_of(copy))}:
         if not any(mentions(f"{text} {context(text)}", _DATE_IN_NAME.sub("", line)) for text in texts):
             return Change.CORRECTED
         if is_edit and not phrases.issuperset(_phrases(line.rpartition(": ")[2])):
@@ -144,7 +164,7 @@ def compare_wordings(
 def only_adds_details(stored: Fields, fields: Fields, statement: Statement) -> bool:
     """Return whether a reading with the same findings words its rows and conclusion as the stored one does.
 
-    It may add `Statement.details`, and hide notes.
+    It may add `Statement.details`, and hide or show notes.
     """
 
     def plain(text: str) -> str:
@@ -153,7 +173,8 @@ def only_adds_details(stored: Fields, fields: Fields, statement: Statement) -> b
     def rows(of: Fields) -> list[Fields]:
         return [row | {"name": plain(_name(row))} for row in of.get(ROWS) or ()]
 
-    lines = {plain(line) for line in lines_of(fields) if not line.endswith(NOTE_NOT_SHOWN)}
+    notes = specimen_notes_in(fields) if statement.hidden_notes else set()
+    lines = {plain(line) for line in set(lines_of(fields)) - notes if not line.endswith(NOTE_NOT_SHOWN)}
     return rows(stored) == rows(fields) and lines <= {"", *map(plain, lines_of(stored))}
 
 

@@ -30,8 +30,9 @@ REPORT_NOTE: Final = "Примечание к результату"
 INCOMPLETE: Final = f"Часть сведений здесь не показана: {AT_THE_CLINIC}"
 STUDY_DATE: Final = "Дата исследования: "
 PERFORMER: Final = "Исполнитель: "
-_AFTER_SPECIMEN_NOTES: Final = (REPORT_NOTE, INCOMPLETE, STUDY_DATE, PERFORMER)
-"""The beginnings of the lines that a connector can put after the notes on specimens."""
+_LAST_LINES: Final = (INCOMPLETE, STUDY_DATE, PERFORMER)
+"""The beginnings of the lines that a connector can put after all notes."""
+_NOTE_HEADING: Final = re.compile(rf"{SPECIMEN_NOTE}(?:(?: \(.*?\))?: )?")
 SUSCEPTIBILITIES: Final = frozenset(
     {
         "чувствителен",
@@ -70,15 +71,35 @@ def mentions(text: str, phrase: str) -> bool:
     return all(re.search(rf"\b{pattern}\b", text.casefold()) for pattern in patterns)
 
 
+def is_hidden_note(line: str) -> bool:
+    """Return whether a line of a connector's conclusion replaces the notes on a specimen."""
+    return line.startswith(SPECIMEN_NOTE) and line.endswith(NOTE_NOT_SHOWN)
+
+
 def specimen_notes_in(fields: Fields | None) -> set[str]:
     """Return the lines of the notes on specimens whose text is in a connector's conclusion."""
-    found = set()
-    is_note = False
-    for line in lines_of(fields or {}):
-        is_note = line.startswith(SPECIMEN_NOTE) or (is_note and not line.startswith(_AFTER_SPECIMEN_NOTES))
-        if is_note and not line.endswith(NOTE_NOT_SHOWN):
-            found.add(line)
-    return found
+    notes = (heading + "\n".join(texts) for heading, texts in paragraphs_of(fields or {}) if heading)
+    return {line for note in notes for line in note.split("\n") if not line.endswith(NOTE_NOT_SHOWN)}
+
+
+def paragraphs_of(fields: Fields) -> list[tuple[str, list[str]]]:
+    """Split a connector's conclusion into headings and lines. Only the notes on a specimen have a heading.
+
+    A note can have a line that looks like one of medmost's last lines, so these count only at the very end.
+    """
+    lines = lines_of(fields)
+    last: list[str] = []
+    while lines and lines[-1].startswith(_LAST_LINES):
+        last.insert(0, lines.pop())
+    paragraphs: list[tuple[str, list[str]]] = [("", [])]
+    for line in lines:
+        if heading := _NOTE_HEADING.match(line):
+            paragraphs.append((heading[0], [line[heading.end() :]]))
+        elif line.startswith(REPORT_NOTE):
+            paragraphs.append(("", [line]))
+        else:
+            paragraphs[-1][1].append(line)
+    return [*paragraphs, ("", last)]
 
 
 def with_correction(fields: Fields, correction: Correction | None) -> Fields:

@@ -121,6 +121,7 @@ ACTION_LABELS: Final = Choices(
         "system_try": Label("System capabilities tested"),
         "task_accept": Label("Records accepted as they are"),
         "task_confirm": Label("Sentence confirmed to reveal a test"),
+        "task_dismiss": Label("Changed note dismissed"),
         "task_letter": Label("Letter written"),
         "task_reopen": Label("Record returned to its task"),
         "task_update": Label("Task updated"),

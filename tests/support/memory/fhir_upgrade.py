@@ -1,4 +1,4 @@
-"""Read FHIR resources as releases 0.8.0 to 0.10.0 did, and verify them after the upgrade."""
+"""Read FHIR resources as releases 0.8.0 to 0.11.0 did, and verify them after the upgrade."""
 
 from __future__ import annotations
 
@@ -7,6 +7,7 @@ import pytest
 from medmost.config.settings import AuditSettings
 from medmost.domain.findings import STATED
 from medmost.domain.record import Side
+from medmost.domain.specimen_defects import DefectVocabulary
 from medmost.mapping import restrictions
 from medmost.sync.pairs import disclosures
 from medmost.sync.pairs.unit_of_work import UnitOfWork
@@ -16,6 +17,18 @@ from medmost.systems.fhir.normalize import context, observations, references, re
 from support.memory.fhir_clinic import FILE, FhirClinic
 
 AUDIT = AuditSettings()
+
+
+def read_without_defects(patch: pytest.MonkeyPatch) -> None:
+    """Hide every note on a shared Specimen, and track none of them, as release 0.11.0 did."""
+    diagnostic_report = normalize._NORMALIZERS["DiagnosticReport"]
+
+    def without_shared_notes(record, graph):
+        diagnostic_report(record, graph)
+        record.doc.get("medmost", {}).get(STATED, {}).pop("shared_notes", None)
+
+    patch.setitem(normalize._NORMALIZERS, "DiagnosticReport", without_shared_notes)
+    patch.setattr(DefectVocabulary, "states_defect", lambda *_: False)
 
 
 def read_with_shared_notes(patch: pytest.MonkeyPatch) -> None:

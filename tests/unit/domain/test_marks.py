@@ -288,7 +288,7 @@ def test_only_a_specimens_note_with_a_text_is_found():
 def test_specimens_note_has_all_lines_up_to_the_next_paragraph(following):
     blood = [f"{marks.SPECIMEN_NOTE} (кровь): гемолиз", "хилёз"]
     urine = [f"{marks.SPECIMEN_NOTE} (моча): мутная", "осадок"]  # the laboratory can write such a line too
-    conclusion = "\n".join(["Норма", *blood, following, "натощак", *urine])
+    conclusion = "\n".join(["Норма", *blood, f"{marks.REPORT_NOTE}: да", "натощак", *urine, following])
     assert marks.specimen_notes_in(result(conclusion=conclusion)) == {*blood, *urine}
 
 

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection
+
 from msgspec.structs import replace
 
 from medmost.domain.errors import Fatal
@@ -75,6 +77,13 @@ def _repeat_suspected_read(pair: Pair, now: float, *, accept: bool) -> None:
 def end_quarantine(pair: Pair) -> None:
     pair.holds.discard(Hold.QUARANTINED)
     pair.gosuslugi.unstored_version = pair.emias.unstored_version = -1
+
+
+def dismiss_unseen_notes(work: UnitOfWork, ids: Collection[int]) -> None:
+    """Remove results from the task about hidden notes, until their notes change again."""
+    for row in work.open_pairs(ids):
+        row.pair.has_unseen_note = False
+        replan(work, row)
 
 
 def apply_reports(work: UnitOfWork, pair: Pair) -> None:

@@ -9,6 +9,7 @@ from typing import Generic, Protocol, TypeVar
 from medmost.crypto.cipher import Cipher
 from medmost.domain.reasons import Reason, reasons_of
 from medmost.domain.record import Doc, Observation, Side, StoredVersion
+from medmost.domain.specimen_defects import DefectVocabulary
 from medmost.domain.states import PairState, Presence
 from medmost.store.database import Database
 from medmost.store.records import memberships, pairs, slot_log
@@ -46,6 +47,9 @@ class FhirState(Generic[DictionaryT_co]):
         self._cache = cache
         self._samples = samples
         self.memberships = StoredMemberships(database, context.cipher)
+
+    def defects(self) -> DefectVocabulary:
+        return self._context.defects
 
     async def dictionaries(self, oids: Collection[str]) -> dict[str, DictionaryT_co]:
         loaded = await self._database.read(lambda tx: self._cache.get_many(tx, oids))

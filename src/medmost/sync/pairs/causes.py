@@ -6,7 +6,7 @@ from collections.abc import Iterable, Mapping
 
 from msgspec.structs import replace
 
-from medmost.domain.reasons import Reason, blocked_state, loss_of, review_reason, untracked_reason
+from medmost.domain.reasons import Reason, blocked_state, loss_of, review_reason, standing_cause
 from medmost.domain.record import BOTH, HiddenCause, Pair, bare_code
 from medmost.domain.states import PairState
 from medmost.domain.visibility import shows_outdated_copy, shows_wrong_copy
@@ -53,7 +53,7 @@ def index_causes(tx: Transaction, context: Context, rows: Iterable[PairRow], now
             ended[pair.id] = row
         if pair.hidden_cause and not _is_only_hidden(row, pair.hidden_cause):
             pair.hidden_cause = None
-        row.was_listed = exposed or untracked_reason(pair) is not None
+        row.was_listed = exposed or standing_cause(pair) is not None
     if listed:
         causes.save(tx, listed)
     if ended:
@@ -65,7 +65,7 @@ def _cause(row: PairRow, *, exposed: bool) -> str | None:
     """Return the cause under which a pair is listed, or None if it needs no operator."""
     if row.state in causes.STATES:
         return review_reason(row.pair) or str(row.state)
-    return (review_reason(row.pair) or "withdrawing") if exposed else untracked_reason(row.pair)
+    return (review_reason(row.pair) or "withdrawing") if exposed else standing_cause(row.pair)
 
 
 def _store_hidden_causes(tx: Transaction, rows: Mapping[int, PairRow]) -> None:

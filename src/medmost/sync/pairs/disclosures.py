@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from medmost.domain.hiv_names import names_hiv
-from medmost.domain.marks import RESULT, specimen_notes_in
+from medmost.domain.marks import NOTE_NOT_SHOWN, RESULT, paragraphs_of, specimen_notes_in
 from medmost.domain.record import Doc, Fields, Pair, Side
+from medmost.domain.specimen_defects import with_defects_only
 from medmost.mapping.clinical_parts import ADDED
 from medmost.mapping.restrictions import names_of_tests, texts_of
 from medmost.store.channels import documents
@@ -52,8 +53,19 @@ def may_repeat_note(context: Context, pair: Pair, written: Fields | None) -> boo
     """Return whether an unconfirmed write has a note on a specimen that is unreviewed or no longer shown."""
     if pair.kind not in context.normalized_kinds:
         return False
-    is_hidden = not specimen_notes_in(written) <= specimen_notes_in(pair.emias.current)
-    return is_hidden or has_unreviewed_note(context, pair)
+    return has_hidden_note(context, written, pair.emias.current) or has_unreviewed_note(context, pair)
+
+
+def has_hidden_note(context: Context, copy: Fields | None, source: Fields | None) -> bool:
+    """Return whether a copy has a note on a specimen that its source lacks, other than a defect."""
+    if specimen_notes_in(copy) <= specimen_notes_in(source):
+        return False  # most results, whose notes need not be parsed
+    harmless = _note_texts(source or {}) | _note_texts(with_defects_only(copy or {}, context.defects))
+    return not _note_texts(copy or {}) <= {*harmless, NOTE_NOT_SHOWN}
+
+
+def _note_texts(fields: Fields) -> set[str]:
+    return {text for heading, texts in paragraphs_of(fields) if heading for text in texts}
 
 
 def discloses_note(work: WorkingSet, row: PairRow, copy: Doc) -> bool:
@@ -62,7 +74,7 @@ def discloses_note(work: WorkingSet, row: PairRow, copy: Doc) -> bool:
     if pair.kind != RESULT or pair.kind not in work.context.normalized_kinds or row.patient_index is None:
         return False
     fields = work.context.mappings[RESULT].read(Side.GOSUSLUGI, copy).fields
-    if specimen_notes_in(fields) <= specimen_notes_in(pair.emias.current):
+    if not has_hidden_note(work.context, fields, pair.emias.current):
         return False
     own = shared_specimens(pair.emias.doc)
     sources = (other.pair.emias for other in work.personal_records(work.group(row.patient_index)))

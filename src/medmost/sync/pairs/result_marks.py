@@ -16,7 +16,18 @@ from msgspec.structs import replace
 from medmost.domain import corrections, marks
 from medmost.domain.findings import STATED, Statement, compare_wordings, digest
 from medmost.domain.pairing import set_baseline
-from medmost.domain.record import Change, Doc, Fields, Findings, Observation, Pair, Reading, Shown, Side
+from medmost.domain.record import (
+    Change,
+    Doc,
+    Fields,
+    Findings,
+    Observation,
+    Pair,
+    Reading,
+    SharedNotes,
+    Shown,
+    Side,
+)
 from medmost.mapping.compiler import KindMapping
 from medmost.mapping.drift.lost_values import lost_member
 
@@ -54,7 +65,8 @@ class ResultMarks:
         if (statement := self.statement(doc)) is None:
             return None
         is_reviewed = statement.hidden_notes is not None
-        return digest([statement.findings, statement.conditions, statement.notes, is_reviewed])
+        notes = [statement.notes, statement.shared_notes, is_reviewed]
+        return digest([statement.findings, statement.conditions, notes])
 
     def rendered(self, pair: Pair, reading: Reading) -> Reading:
         """Return a reading of the clinic's record in the form of `Pair.emias.current`."""
@@ -121,6 +133,7 @@ class ResultMarks:
             statement.facts,
             statement.conditions,
             statement.notes,
+            statement.shared_notes,
         )
 
     def mark(self, pair: Pair, doc: Doc | None, reading: Reading, stamp: datetime | None, now: float) -> None:
@@ -235,4 +248,13 @@ def _stated_by_connector(doc: Doc) -> Statement | None:
         notes=msgspec.convert(stated.get("notes"), tuple[bytes, ...] | None),
         details=stated.get("details", ()),
         hidden_notes=msgspec.convert(stated.get("hidden_notes"), tuple[bytes, ...] | None),
+        shared_notes=_shared_notes(stated),
     )
+
+
+def _shared_notes(stated: Doc) -> SharedNotes | None:
+    """Return None if an earlier release has worded a document that may have such notes."""
+    if "shared_notes" in stated:
+        return msgspec.convert(stated["shared_notes"], SharedNotes)
+    notes = stated.get("hidden_notes", stated.get("notes"))
+    return None if notes is None or notes else SharedNotes()

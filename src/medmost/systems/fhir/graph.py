@@ -7,14 +7,16 @@ resources in bulk and normalizes the record again.
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from typing import Literal, NamedTuple
 
 from medmost.domain.errors import MedmostError
 from medmost.domain.record import Doc
+from medmost.domain.specimen_defects import DefectVocabulary
 from medmost.systems.fhir.datatypes import element, elements, string
 from medmost.systems.fhir.terminology import Terminology
+from medmost.systems.specimen_defects import builtin_defects
 
 ORDER = "ServiceRequest"
 ENCOUNTER = "Encounter"
@@ -63,6 +65,7 @@ class Graph:
     bases: tuple[str, ...] = ()  # the base URLs of this server
     extra_members: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
     ignored_modifiers: tuple[str, ...] = ()
+    defects: Callable[[], DefectVocabulary] = builtin_defects
     loaded: dict[Lookup, list[Doc]] = field(default_factory=dict)
     wanted: set[Lookup] = field(default_factory=set)
     deleted: set[Lookup] = field(default_factory=set)  # the resources that no longer exist

@@ -8,7 +8,7 @@ from typing import Any, Final, NamedTuple
 
 from medmost.auth.roles import RIGHTS, Role
 from medmost.domain.consent import Suspension
-from medmost.domain.reasons import RULES, Reason
+from medmost.domain.reasons import RULES, UNSEEN_NOTE, Reason
 from medmost.domain.record import POLICY
 from medmost.domain.states import Loss
 from medmost.features.daily_work.tasks.schemas import Task
@@ -376,6 +376,19 @@ CAUSES: Final = {
         Label("The doctor signs it under “My documents”."),
         Party.CLINIC,
         request=Label("Ask the doctor to sign these documents under “My documents”."),
+    ),
+    UNSEEN_NOTE: Cause(
+        Label("a note on the specimen has changed, and the citizen cannot see it"),
+        "",
+        Label(
+            "Ask the laboratory whether the note affects the result. If it does, have the report corrected. "
+            "Then dismiss the record. Its copy stays on display."
+        ),
+        hides=False,
+        request=Label(
+            "A note on the specimen was added or changed after these results were published, and the "
+            "patient cannot see it. If it affects a result, correct the report."
+        ),
     ),
     "entry": Cause(
         Label("double entry differs"),

@@ -13,6 +13,7 @@ from msgspec import structs
 from medmost.auth.roles import Role
 from medmost.domain.consent import Suspension
 from medmost.domain.kinds import DOUBLE_ENTRY_KINDS
+from medmost.domain.reasons import UNSEEN_NOTE
 from medmost.domain.record import POLICY, Side
 from medmost.domain.states import Loss
 from medmost.features.daily_work.tasks import store
@@ -44,6 +45,8 @@ IDENTITY_REVIEW: Final = Problem("identity", POLICY, "review")
 """The key of the task in which an operator confirms an identity, and a consent officer then the link."""
 OTHER_ZONE: Final = Problem("invalid", "", "zone")
 """The key of the task for all visits and slots outside Moscow's time zone."""
+PER_CLINIC: Final = (Party.CLINIC, UNSEEN_NOTE)
+"""The causes in the keys of the tasks that each clinic has for itself. The key's detail is the clinic."""
 
 _MAPPING_ERRORS: Final = ("unknown_code", "unmapped", "failed")
 _IDENTITY_STEPS: Final = {
@@ -126,7 +129,7 @@ class TaskGroups(NamedTuple):
         part = TaskFilter(
             kind="" if has_one_kind else chosen.kind,
             cause="" if has_one_cause else chosen.cause,
-            clinic="" if self.key.cause == Party.CLINIC else chosen.clinic,
+            clinic="" if self.key.cause in PER_CLINIC else chosen.clinic,
         )
         return task._replace(groups=groups, part=part)
 
@@ -166,7 +169,7 @@ def current(tx: Transaction, kinds: Collection[str] | None, now: float) -> list[
         party = _party(group.problem, clinic_counts[group.problem] >= MANY_CLINICS or field in changed_fields)
         tasks.setdefault(_key(group, party), {})[group] = party
     return [
-        TaskGroups(key, members, key.detail if key.cause == Party.CLINIC else None, now)
+        TaskGroups(key, members, key.detail if key.cause in PER_CLINIC else None, now)
         for key, members in tasks.items()
     ]
 
@@ -194,6 +197,8 @@ def _party(problem: Problem, is_widespread: bool) -> Party:
 def _key(group: Group, party: Party) -> Problem:
     if party in (Party.CLINIC, Party.PORTAL):
         return Problem(party.value, "", group.clinic if party is Party.CLINIC else "")
+    if group.problem.cause in PER_CLINIC:
+        return group.problem._replace(detail=group.clinic)
     if group.problem in _IDENTITY_STEPS:
         return IDENTITY_REVIEW
     if is_other_zone(group.problem.detail):

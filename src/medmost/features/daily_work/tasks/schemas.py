@@ -250,7 +250,7 @@ class ShowLetter(Request[list[RefGroup]]):
 
 @operation("tasks.accept", Right.WORK)
 class AcceptRecords(WriteOperation[int]):
-    """Accept permanently that records are not in the source system, and count them"""
+    """Accept records that are not in the source system, or dismiss changed notes, and count them"""
 
     pairs: list[int]
     reason: Short

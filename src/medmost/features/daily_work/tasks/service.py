@@ -10,6 +10,8 @@ import orjson
 from medmost.app import App
 from medmost.auth import store as accounts
 from medmost.domain.errors import Fatal
+from medmost.domain.marks import RESULT
+from medmost.domain.reasons import UNSEEN_NOTE
 from medmost.domain.values.moscow_time import start_of_day
 from medmost.features.citizens.links.evidence import differing_attributes
 from medmost.features.common.clinic_names import clinic_names
@@ -53,7 +55,10 @@ from medmost.store.controls.task_items import ACCEPTED
 from medmost.store.history import journal
 from medmost.store.records import causes, links, outdated_copies, pairs, sentences
 from medmost.store.transaction import Transaction, lock_exclusive
+from medmost.sync.commit import finish
 from medmost.sync.engine.repeated_sentences import RepeatedSentences, text_and_clinic
+from medmost.sync.identity import releases
+from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.sync.rereads.patient_links import personal_kinds
 from medmost.translation import Message
 from medmost.translation import gettext as _
@@ -272,14 +277,16 @@ def _end_of_wait(app: App, day: str) -> float | None:
 
 
 async def accept_records(app: App, request: AcceptRecords) -> int:
-    """Remove records that are not in the source system from their task. The records do not change.
+    """Remove records that are not in the source system, or that have a hidden note, from their task.
+
+    The records do not change. A hidden note needs no reason, and its next change lists the result again.
 
     Raises:
         Fatal: MM-TASK-INPUT if there is no reason or no such record, or if the task has changed.
     """
-    if not (reason := mask(request.reason.strip())):
-        raise Fatal("MM-TASK-INPUT", _("enter the reason why these records can stay as they are"))
+    reason = mask(request.reason.strip())
     problems = [Problem("foreign", kind, "") for kind in app.context.mappings]
+    problems.append(Problem(UNSEEN_NOTE, RESULT, ""))
 
     def write(tx: Transaction) -> int:
         now = app.context.clock.now()
@@ -291,9 +298,16 @@ async def accept_records(app: App, request: AcceptRecords) -> int:
         else:
             ids = set(request.pairs)
             items = [key for key in store.keys(tx, Selection(problems, now)) if key[0] in ids]
+        foreign = [key for key in items if key[1] != UNSEEN_NOTE]
+        if foreign and not reason:
+            raise Fatal("MM-TASK-INPUT", _("enter the reason why these records can stay as they are"))
         if not items:
-            raise Fatal("MM-TASK-INPUT", _("select at least one record that is not in the source system"))
-        store.start_wait(tx, items, now, ACCEPTED, author=request.actor, reason=reason)
+            raise Fatal("MM-TASK-INPUT", _("select at least one record that can be accepted or dismissed"))
+        if noted := [key[0] for key in items if key[1] == UNSEEN_NOTE]:
+            work = UnitOfWork(tx, app.context, "task.dismiss")
+            releases.dismiss_unseen_notes(work, noted)
+            finish(work, actor=request.actor)
+        store.start_wait(tx, foreign, now, ACCEPTED, author=request.actor, reason=reason)
         append_journal_entry(tx, app, {"act": "task.accept", "actor": request.actor, "count": len(items)})
         return len(items)
 

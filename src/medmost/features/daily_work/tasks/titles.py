@@ -18,7 +18,7 @@ from medmost.features.daily_work.tasks.causes import (
     Party,
     awaits_resource,
 )
-from medmost.features.daily_work.tasks.grouping import IDENTITY_REVIEW, OTHER_ZONE, TaskGroups
+from medmost.features.daily_work.tasks.grouping import IDENTITY_REVIEW, OTHER_ZONE, PER_CLINIC, TaskGroups
 from medmost.features.daily_work.tasks.store import Problem
 from medmost.i18n.field_errors import invalid_reason
 from medmost.i18n.labels import Label
@@ -53,7 +53,7 @@ def title(
     """
     if task.key == IDENTITY_REVIEW:
         return Label("A patient's details have changed: confirm that it is the same person").text(lang)
-    if task.key.cause not in (Party.CLINIC, Party.PORTAL):
+    if task.key.cause not in (*PER_CLINIC, Party.PORTAL):
         text = _problem_title(app, task.key, lang)
         details = [*_distinctions(app, task.key, others, lang), *held_clinics[:MAX_NAMED_CLINICS]]
         if (more_clinics := len(held_clinics) - MAX_NAMED_CLINICS) > 0:

@@ -7,7 +7,7 @@ from functools import partial
 from typing import Final, NamedTuple
 
 from medmost.app import App
-from medmost.domain.marks import RESULT, specimen_notes_in
+from medmost.domain.marks import RESULT
 from medmost.domain.placeholders import HELD
 from medmost.domain.reasons import RESTRICTING, reasons_of
 from medmost.domain.record import Doc, Pair, Reading, Side
@@ -26,7 +26,7 @@ from medmost.store.channels.documents import StoredDocument
 from medmost.store.records import sentences
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context
-from medmost.sync.pairs.disclosures import shared_specimens
+from medmost.sync.pairs.disclosures import has_hidden_note, shared_specimens
 from medmost.sync.pairs.kept_copies import sentence_digests, sentence_ids
 from medmost.sync.pairs.working_set import WorkingSet
 from medmost.systems.contract import ComposesRecords
@@ -65,7 +65,7 @@ async def list_disclosed(app: App, _request: ListDisclosed) -> DisclosedDocument
                 rows.append(_line(document, "test"))
             elif RESULT in app.context.normalized_kinds:
                 others.append(document)
-                noted += [document] if specimen_notes_in(fields) else []
+                noted += [document] if has_hidden_note(app.context, fields, None) else []
         named = await _named_only_at_clinic(app, others, undecided)
         rows += [_line(document, "test") for document in named]
         noted = [document for document in noted if document not in named]

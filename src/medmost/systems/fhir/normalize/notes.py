@@ -6,7 +6,7 @@ import re
 
 from medmost.domain.findings import digest, line_digests
 from medmost.domain.marks import NOTE_NOT_SHOWN, REPORT_NOTE, SPECIMEN_NOTE
-from medmost.domain.record import Doc
+from medmost.domain.record import Doc, SharedNotes
 from medmost.systems.fhir.datatypes import UnreadableError, element, elements, string
 from medmost.systems.fhir.graph import Graph
 from medmost.systems.fhir.normalize.observations import ResultRow, Specimen, SpecimenNotes, note_texts
@@ -23,19 +23,22 @@ def specimen_notes(specimen: Doc, container: Doc | None, report: Doc, graph: Gra
     """Return a Specimen's notes, or a placeholder if they may concern another test or person, or are invalid.
 
     `container` is the report or the Observation that contains the Specimen, or None if it is stored on its
-    own. Any report can refer to such a Specimen, including a restricted one that does not exist yet.
+    own. Any report can refer to such a Specimen, including a restricted one that does not exist yet, so its
+    notes are shown only if they state nothing but a defect.
     """
+    notes: tuple[str, ...] = (_NOT_SHOWN,)
     try:
-        notes = note_texts(specimen)
-        if notes and container is not None:
-            subject = element(specimen, "subject")
-            is_own = not subject or _is_patient_of(report, subject, container, graph)
-            notes = notes if is_own and specimen.get("status") != "entered-in-error" else (_NOT_SHOWN,)
+        if not (notes := note_texts(specimen)):
+            return SpecimenNotes()
+        subject = element(specimen, "subject")
+        is_own = not subject or _is_patient_of(report, subject, container or specimen, graph)
     except UnreadableError:
-        notes = (_NOT_SHOWN,)
-    if notes and container is None:
-        return SpecimenNotes((_NOT_SHOWN,), hidden=notes)
-    return SpecimenNotes(notes)
+        is_own = False
+    is_valid = is_own and specimen.get("status") != "entered-in-error"
+    if container is not None:
+        return SpecimenNotes(notes if is_valid else (_NOT_SHOWN,))
+    defects = tuple(note for note in notes if is_valid and graph.defects().states_defect(note))
+    return SpecimenNotes(defects if defects == notes else (*defects, _NOT_SHOWN), shared=notes)
 
 
 def _is_patient_of(report: Doc, subject: Doc, container: Doc, graph: Graph) -> bool:
@@ -64,7 +67,11 @@ def _system_and_value(identifier: Doc) -> tuple[object, object]:
 def note_lines(report: Doc, rows: list[ResultRow], specimens: list[Specimen]) -> list[str]:
     """Return a paragraph for each specimen with notes, and one for the notes on the report."""
     users = _all_specimens(rows, specimens)
-    sections = [(SPECIMEN_NOTE + specimen_suffix(entry, users), entry.notes.shown) for entry in users]
+    sections = [
+        (SPECIMEN_NOTE + specimen_suffix(entry, users), notes)
+        for entry in users
+        for notes in _paragraphs(entry.notes.shown)
+    ]
     sections.append((REPORT_NOTE, _report_notes(report)))
     return [
         f"{heading}: " + "\n".join(note or NOTE_NOT_SHOWN for note in notes)
@@ -73,17 +80,33 @@ def note_lines(report: Doc, rows: list[ResultRow], specimens: list[Specimen]) ->
     ]
 
 
+def _paragraphs(notes: tuple[str, ...]) -> list[tuple[str, ...]]:
+    """Give the placeholder its own heading, so that it does not read as part of a note."""
+    return [notes[:-1], notes[-1:]] if _NOT_SHOWN in notes else [notes]
+
+
 def note_digests(report: Doc, rows: list[ResultRow], specimens: list[Specimen]) -> list[bytes]:
     """Return the digests for `Statement.notes`. They are stored, so their form must not change."""
-    own = (specimen for specimen in _all_specimens(rows, specimens) if not specimen.notes.hidden)
+    own = (specimen for specimen in _all_specimens(rows, specimens) if not specimen.notes.shared)
     sections = sorted({(specimen.stated, specimen.notes.shown) for specimen in own})
     return _digests([*sections, ((), _report_notes(report))])
 
 
 def hidden_note_digests(rows: list[ResultRow], specimens: list[Specimen]) -> list[bytes]:
     """Return the digests for `Statement.hidden_notes`. Release 0.10.0 stored the text or the placeholder."""
-    shared = (specimen for specimen in _all_specimens(rows, specimens) if specimen.notes.hidden)
-    return _digests([(specimen.stated, (*specimen.notes.hidden, _NOT_SHOWN)) for specimen in shared])
+    shared = (specimen for specimen in _all_specimens(rows, specimens) if specimen.notes.shared)
+    return _digests([(specimen.stated, (*specimen.notes.shared, _NOT_SHOWN)) for specimen in shared])
+
+
+def shared_note_digests(rows: list[ResultRow], specimens: list[Specimen]) -> SharedNotes:
+    """Return the digests for `Statement.shared_notes`. They are stored, so their form must not change."""
+    shown: set[bytes] = set()
+    hidden: set[bytes] = set()
+    for specimen in _all_specimens(rows, specimens):
+        for note in specimen.notes.shared:
+            is_shown = note != _NOT_SHOWN and note in specimen.notes.shown
+            (shown if is_shown else hidden).add(digest([specimen.stated, line_digests([note])]))
+    return SharedNotes(tuple(sorted(shown)), tuple(sorted(hidden)))
 
 
 def _digests(sections: list[tuple[tuple[str, ...], tuple[str, ...]]]) -> list[bytes]:

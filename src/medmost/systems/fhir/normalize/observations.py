@@ -56,7 +56,7 @@ class SpecimenNotes(NamedTuple):
     """The result of `notes.specimen_notes`."""
 
     shown: tuple[str, ...] = ()
-    hidden: tuple[str, ...] = ()  # the texts on a Specimen that other reports can share
+    shared: tuple[str, ...] = ()  # all texts on a Specimen that other reports can share
 
 
 @dataclass(frozen=True)

@@ -36,7 +36,12 @@ from medmost.systems.fhir.normalize.context import (
     sole_organisms,
 )
 from medmost.systems.fhir.normalize.findings import facts_of, findings_of
-from medmost.systems.fhir.normalize.notes import hidden_note_digests, note_digests, note_lines
+from medmost.systems.fhir.normalize.notes import (
+    hidden_note_digests,
+    note_digests,
+    note_lines,
+    shared_note_digests,
+)
 from medmost.systems.fhir.normalize.observations import (
     ResultRow,
     critical_remark,
@@ -101,6 +106,9 @@ def diagnostic_report(
         }
         if (hidden := hidden_note_digests(rows, specimens)) or stated["notes"]:
             stated["hidden_notes"] = msgspec.to_builtins(hidden)
+        if hidden:
+            shared = msgspec.to_builtins(shared_note_digests(rows, specimens))
+            stated["shared_notes"] = [list(part) for part in shared]
         doc[ADDED] = {STATED: stated | ({"details": details} if details else {})}
     remarks = _remark_lines(rows)
     lines += [*attached_lines, *remarks.values(), *note_lines(source, rows, specimens)]

@@ -16,6 +16,7 @@ from medmost.domain.marks import (
     CONCLUSION,
     ROWS,
     correction_line,
+    is_hidden_note,
     lines_of,
     without_correction,
     written_correction,
@@ -99,7 +100,7 @@ def _parts(field: Field, fields: Fields) -> list[Any]:
     """Return the separate statements in a field: its lines, its rows that have a finding, or its value."""
     value = field.comparable(fields.get(field.name))
     if field.name == CONCLUSION:
-        return [words for line in lines_of(fields) if (words := line.split())]
+        return [words for line in lines_of(fields) if (words := line.split()) and not is_hidden_note(line)]
     if field.name == ROWS:
         return [
             (row.get("name"), cells_of(row)) for row in value or () if row.get("value") or row.get("flag")

@@ -2,45 +2,71 @@
 
 Stored names need no request. A result is read again only if it shows a note on a specimen, or if it has a
 copy but no stored values. Each page is committed with its position, so the review resumes after a restart.
-Meanwhile, `sync.outbound` checks each result before it is sent.
+Meanwhile, `sync.outbound` checks each result before it is sent. An unreadable result loses its notes without
+a read, so the review always ends.
 """
 
 from __future__ import annotations
 
 from functools import partial
-from typing import Final
-
-from msgspec.structs import replace
+from typing import Final, NamedTuple
 
 from medmost.domain.errors import MedmostError, Unusable
 from medmost.domain.marks import RESULT
-from medmost.domain.record import Observation, Side
+from medmost.domain.record import Doc, Fields, Observation, Pair, Side
 from medmost.domain.rollout.stages import Stage
 from medmost.store.controls import result_review, stages
 from medmost.store.records import pairs
 from medmost.store.transaction import Transaction
 from medmost.sync.commit import finish
 from medmost.sync.inbound.poll import Poller
-from medmost.sync.pairs.disclosures import awaits_note_review
+from medmost.sync.pairs.disclosures import (
+    awaits_note_review,
+    has_hidden_note,
+    has_unreviewed_note,
+    shared_specimens,
+)
 from medmost.sync.pairs.replan import replan
+from medmost.sync.pairs.specimen_notes import outdate_copy
 from medmost.sync.pairs.unit_of_work import UnitOfWork
+from medmost.sync.rereads.current_versions import CurrentVersions
 from medmost.sync.rereads.verification import Verification
-from medmost.systems.contract import ComposesRecords
+from medmost.systems.contract import ComposesRecords, System
 from medmost.systems.http.limits import request_purpose
 from medmost.systems.isolation import attempt
 from medmost.systems.retries import with_retries
 from medmost.upgrades.result_scan import ACTION, has_copy_without_values, scan_page
+from medmost.upgrades.specimen_notes import remove_notes
 
 PAUSE_SECONDS: Final = 0.1
 """The time between two pages, in which the process's other writes do not wait."""
 SCAN_POLL_SECONDS: Final = 1.0
 IDLE_SECONDS: Final = 15.0
+MAX_UNREADABLE_SECONDS: Final = 86_400.0
+_RATE_LIMITED: Final = "MM-SYS-WAIT"
+
+
+class _Reads(NamedTuple):
+    """The outcome of the reads of one page, by the IDs of the clinic's records."""
+
+    docs: dict[str, Doc]  # of those that a search has found
+    missing: set[str]
+    failed: set[str]
+
+
+class _Copy(NamedTuple):
+    """A copy whose values are not stored, and the fields of its source if that is readable."""
+
+    pair: int
+    ref: str
+    source: Fields | None
 
 
 class ResultReview:
     """The two steps of the review. Each handles one page, and returns whether it has made progress."""
 
-    def __init__(self, poller: Poller, verification: Verification) -> None:
+    def __init__(self, poller: Poller, verification: Verification, portal: System) -> None:
+        self._portal = portal
         self._poller = poller
         self._context = poller.context
         self._database = poller.database
@@ -85,9 +111,14 @@ class ResultReview:
     async def _read_page(self) -> bool:
         self._is_reading = False  # an error is followed by the longer pause
         if refs := await self._database.read(self._next_refs):
-            records, failed = await self._read([ref for ref in refs.values() if ref])
-            finish_page = partial(self._finish_page, refs=refs, records=records, failed=failed)
-            self._is_reading = await self._database.write(finish_page)
+            reads = await self._read([ref for ref in refs.values() if ref])
+            pending, copies = await self._database.write(partial(self._settle, refs=refs, reads=reads))
+            disclosing, unread = await self._check_copies(copies)
+            pending |= unread
+            await self._database.write(
+                partial(self._finish_page, ids=set(refs), pending=pending, disclosing=disclosing)
+            )
+            self._is_reading = len(pending) < len(refs)
             self._poller.wakeup.notify("deliver.gosuslugi")
         return self._is_reading
 
@@ -100,9 +131,27 @@ class ResultReview:
         refs = {row.pair.id: row.pair.emias.ref or "" for row in rows if not row.pair.closed}
         return dict.fromkeys(ids, "") | refs
 
-    async def _read(self, refs: list[str]) -> tuple[list[Observation], set[str]]:
-        """Read and ingest records. Return those that a search has found, and the IDs that have failed."""
+    async def _read(self, refs: list[str]) -> _Reads:
+        """Read and ingest records. Raise an error only if no other record can be read either."""
         collector = self._verification.collector(RESULT)
+        try:
+            return await self._ingest(collector, refs)
+        except Unusable:
+            raise
+        except MedmostError as error:  # for example, the connection is lost whenever one of them is requested
+            if error.code == _RATE_LIMITED:
+                raise
+            try:
+                has_witness = await collector.require_witness(set(refs)) is None
+            except MedmostError:
+                has_witness = False
+            if not has_witness:
+                now = self._context.clock.now()
+                await self._database.write(partial(result_review.record_outage, now=now))
+                raise error from None
+        return _Reads({}, collector.missing_refs, set(refs) - collector.missing_refs)
+
+    async def _ingest(self, collector: CurrentVersions, refs: list[str]) -> _Reads:
         try:
             requested_at = self._context.clock.now()
             search = await attempt(self._search, refs)
@@ -113,7 +162,8 @@ class ResultReview:
             await collector.finish()
         if isinstance(search, MedmostError):  # one denied record has failed the search for all
             found = await self._search([ref for ref in refs if ref not in collector.failed_refs])
-        return found, collector.failed_refs
+        docs = {record.ref: record.doc for record in found if record.doc}
+        return _Reads(docs, collector.missing_refs, collector.failed_refs)
 
     async def _search(self, refs: list[str]) -> list[Observation]:
         system = self._poller.system
@@ -121,28 +171,68 @@ class ResultReview:
             return []
         return await with_retries(partial(system.read_many, RESULT, refs))
 
-    def _finish_page(
-        self, tx: Transaction, refs: dict[int, str], records: list[Observation], failed: set[str]
-    ) -> bool:
-        """Withdraw the copies that may have a shared note and cannot be updated, and end the reads.
+    def _settle(self, tx: Transaction, refs: dict[int, str], reads: _Reads) -> tuple[set[int], list[_Copy]]:
+        """Remove the notes of the results that are missing, or that no read has reached for a day.
 
-        A read that has had no effect is repeated later. Return whether any has ended.
+        Return the pairs to read again, and the copies whose notes must be checked at Gosuslugi.
         """
-        marks = self._context.marks(RESULT)
-        statements = {record.ref: marks.statement(record.doc) for record in records}
-        ids = [id_ for id_, ref in refs.items() if (stated := statements.get(ref)) and stated.hidden_notes]
         work = UnitOfWork(tx, self._context, ACTION)
-        for row in work.open_pairs(ids if self._context.kind(RESULT).is_remote(Side.GOSUSLUGI) else []):
-            source = row.pair.emias
-            if has_copy_without_values(row.pair) and source.summary is not None:
-                # New wording counts as delivered. Without this digest, the copy's own content is compared.
-                source.summary = replace(source.summary, delivered_digest=None)
-                replan(work, row)
         rows = work.open_pairs(refs)
-        pending = {
-            row.pair.id for row in rows if refs[row.pair.id] in failed or awaits_note_review(work, row.pair)
+        missing = {id_ for id_, ref in refs.items() if ref in reads.missing}
+        failed = {
+            row.pair.id
+            for row in rows
+            if refs[row.pair.id] in reads.failed or awaits_note_review(work, row.pair)
         }
+        seconds = result_review.record_failures(tx, failed - missing, work.now)
+        pending = {id_ for id_, total in seconds.items() if total < MAX_UNREADABLE_SECONDS}
+        copies = []
+        for row in (row for row in rows if row.pair.id not in pending):
+            is_unreadable = row.pair.id in missing or row.pair.id in failed
+            doc = None if is_unreadable else reads.docs.get(refs[row.pair.id])
+            if is_unreadable and has_unreviewed_note(self._context, row.pair):
+                remove_notes(work, row)
+            elif (is_unreadable or shared_specimens(doc)) and self._may_keep_note(row.pair, doc):
+                fields = self._context.mappings[RESULT].read(Side.EMIAS, doc).fields if doc else None
+                copies.append(_Copy(row.pair.id, row.pair.gosuslugi.ref or "", fields))
         finish(work)
-        result_review.finish_rereads(tx, refs.keys() - pending)
+        return pending, copies
+
+    def _may_keep_note(self, pair: Pair, doc: Doc | None) -> bool:
+        """Return whether Gosuslugi may show a shared note in a copy that medmost cannot write again."""
+        context = self._context
+        is_remote = RESULT in context.normalized_kinds and context.kind(RESULT).is_remote(Side.GOSUSLUGI)
+        if not (is_remote and has_copy_without_values(pair)):
+            return False
+        statement = context.marks(RESULT).statement(doc)
+        return pair.shown is None or pair.shown.notes != () or bool(statement and statement.hidden_notes)
+
+    async def _check_copies(self, copies: list[_Copy]) -> tuple[set[int], set[int]]:
+        """Return the pairs whose copies have a hidden note, and those whose copies cannot be read now."""
+        disclosing = set()
+        unread = {copy.pair for copy in copies}
+        for copy in copies:
+            try:
+                record = await attempt(partial(self._portal.read, RESULT), copy.ref)
+            except Unusable:
+                raise
+            except MedmostError:
+                break
+            if isinstance(record, MedmostError):
+                continue
+            unread.remove(copy.pair)
+            if record is not None and record.doc is not None:
+                fields = self._context.mappings[RESULT].read(Side.GOSUSLUGI, record.doc).fields
+                if has_hidden_note(self._context, fields, copy.source):
+                    disclosing.add(copy.pair)
+        return disclosing, unread
+
+    def _finish_page(self, tx: Transaction, ids: set[int], pending: set[int], disclosing: set[int]) -> None:
+        work = UnitOfWork(tx, self._context, ACTION)
+        for row in work.open_pairs(disclosing):
+            if has_copy_without_values(row.pair):
+                outdate_copy(row.pair)
+                replan(work, row)
+        finish(work)
+        result_review.finish_rereads(tx, ids - pending)
         result_review.postpone_rereads(tx, pending)
-        return len(pending) < len(refs)

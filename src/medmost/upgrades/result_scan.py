@@ -21,8 +21,9 @@ from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.commit import finish
 from medmost.sync.pairs.context import Context
-from medmost.sync.pairs.disclosures import has_unreviewed_note, lacks_order_names, restrict_by_name
+from medmost.sync.pairs.disclosures import has_released_notes, lacks_order_names, restrict_by_name
 from medmost.sync.pairs.replan import replan
+from medmost.sync.pairs.specimen_notes import needs_new_file
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 
 ACTION: Final = "result.review"
@@ -66,7 +67,14 @@ def _check_names(work: UnitOfWork, row: PairRow) -> bool:
 
 
 def _needs_read(work: UnitOfWork, row: PairRow) -> bool:
-    return has_unreviewed_note(work.context, row.pair) or has_copy_without_values(row.pair)
+    return has_released_notes(work.context, row.pair) or has_copy_without_values(row.pair)
+
+
+def _check_file(work: UnitOfWork, row: PairRow) -> bool:
+    """Replace a document that release 0.11.0 has stopped serving. A read restores its specimen's defects."""
+    if is_unserved := needs_new_file(work, row):
+        replan(work, row)
+    return is_unserved
 
 
 def _has_encounter(work: UnitOfWork, row: PairRow) -> bool:
@@ -95,5 +103,6 @@ CHECKS: Final = (
     Check(lambda _: True, _needs_read),
     Check(lambda _: True, _has_encounter),
     Check(_has_exchange_copies, _clear_canceled),
+    Check(lambda context: RESULT in context.normalized_kinds, _check_file),
 )
 """The checks, in the order in which they run on each result."""

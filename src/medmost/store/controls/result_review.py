@@ -20,6 +20,8 @@ from medmost.store.transaction import Transaction, query_in
 SETTING: Final = "results.review"
 UNREAD_SETTING: Final = "results.unread"
 """The size of `result_reread`, so that `status` need not count it. A deleted pair leaves it too high."""
+OUTAGE_SETTING: Final = "results.outage_at"
+"""When the review last found that the clinic's system returns no result."""
 PAGE_SIZE: Final = 200
 
 
@@ -89,6 +91,23 @@ def postpone_rereads(tx: Transaction, ids: Iterable[int]) -> None:
     query_in(tx, "UPDATE result_reread SET rank = rank + 2 WHERE pair IN (?…)", (), sorted(ids))
 
 
+def record_outage(tx: Transaction, now: float) -> None:
+    settings.set_setting(tx, OUTAGE_SETTING, str(now))
+
+
+def record_failures(tx: Transaction, ids: Collection[int], now: float) -> dict[int, float]:
+    """Return for how many seconds each pair has been unreadable. A period with an outage does not count."""
+    outage_at = float(settings.setting(tx, OUTAGE_SETTING) or 0)
+    query = "SELECT pair, failed_at, failed_seconds FROM result_reread WHERE pair IN (?…)"
+    totals = {
+        id_: seconds + (now - failed_at if failed_at is not None and not failed_at <= outage_at <= now else 0)
+        for id_, failed_at, seconds in query_in(tx, query, (), sorted(ids))
+    }
+    rows = [(now, max(0.0, seconds), id_) for id_, seconds in totals.items()]
+    tx.executemany("UPDATE result_reread SET failed_at = ?, failed_seconds = ? WHERE pair = ?", rows)
+    return totals
+
+
 def _listed(tx: Transaction, ids: Iterable[int]) -> set[int]:
     query = "SELECT pair FROM result_reread WHERE pair IN (?…)"
     return {id_ for (id_,) in query_in(tx, query, (), sorted(ids))}
@@ -112,6 +131,7 @@ def _save_unread(tx: Transaction, count: int) -> None:
         settings.set_setting(tx, UNREAD_SETTING, str(count))
     else:
         settings.delete(tx, UNREAD_SETTING)
+        settings.delete(tx, OUTAGE_SETTING)
 
 
 def _save(tx: Transaction, following: Position) -> None:

@@ -31,5 +31,7 @@ result_reread = Table(
     metadata,
     Column("pair", INT64, primary_key=True, autoincrement=False),
     Column("rank", INT64, nullable=False),  # 0 if the result was waiting to be sent; a failure raises it
+    Column("failed_at", Float),  # the last read that failed while the system returned other records
+    Column("failed_seconds", Float, nullable=False, server_default="0"),
     Index("result_reread_rank", "rank", "pair"),
 )

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from typing import Final
+
 from medmost.domain.hiv_names import names_hiv
 from medmost.domain.marks import NOTE_NOT_SHOWN, RESULT, paragraphs_of, specimen_notes_in
 from medmost.domain.record import Doc, Fields, Pair, Side
@@ -12,6 +14,9 @@ from medmost.store.channels import documents
 from medmost.store.records.pairs import PairRow
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.working_set import WorkingSet
+
+ANY_SPECIMEN: Final = "*"
+"""The ID of a Specimen that an unreadable result does not identify, so that it may be any other."""
 
 
 def restrict_by_name(context: Context, pair: Pair) -> bool:
@@ -37,6 +42,11 @@ def lacks_order_names(context: Context, pair: Pair) -> bool:
 
 
 def has_unreviewed_note(context: Context, pair: Pair) -> bool:
+    """Return whether a result `has_released_notes`, and one of them states more than a defect."""
+    return has_released_notes(context, pair) and has_hidden_note(context, pair.emias.current, None)
+
+
+def has_released_notes(context: Context, pair: Pair) -> bool:
     """Return whether release 0.10.0 has stored a result with a note on a specimen that may be shared."""
     if pair.kind not in context.normalized_kinds or not specimen_notes_in(pair.emias.current):
         return False
@@ -76,9 +86,23 @@ def discloses_note(work: WorkingSet, row: PairRow, copy: Doc) -> bool:
     fields = work.context.mappings[RESULT].read(Side.GOSUSLUGI, copy).fields
     if not has_hidden_note(work.context, fields, pair.emias.current):
         return False
-    own = shared_specimens(pair.emias.doc)
-    sources = (other.pair.emias for other in work.personal_records(work.group(row.patient_index)))
-    return any(source.restricted and own & shared_specimens(source.doc) for source in sources)
+    return any(other.pair.emias.restricted for other in results_of_same_specimen(work, row))
+
+
+def results_of_same_specimen(work: WorkingSet, row: PairRow) -> list[PairRow]:
+    """Return the patient's results that may have one of this result's shared specimens, including itself."""
+    own = shared_specimens(row.pair.emias.doc)
+    if not own or row.patient_index is None:
+        return []
+    numbers = work.group(row.patient_index)
+    work.personal_records(numbers)  # `work.rows` also has the results that are not saved yet
+
+    def shares(other: Pair) -> bool:
+        theirs = shared_specimens(other.emias.doc)
+        return bool(theirs and (own & theirs or ANY_SPECIMEN in own | theirs))
+
+    rows = (other for other in work.rows.values() if other.patient_index in numbers)
+    return [other for other in rows if other.pair.kind == RESULT and shares(other.pair)]
 
 
 def shared_specimens(doc: Doc | None) -> set[str]:

@@ -10,6 +10,7 @@ from medmost.domain.retractions import was_synchronized
 from medmost.domain.states import Presence
 from medmost.store.records.pairs import PairRow
 from medmost.sync.pairs.planning import Plan
+from medmost.sync.pairs.specimen_notes import replace_unserved_file
 from medmost.sync.pairs.working_set import WorkingSet
 
 
@@ -17,6 +18,7 @@ def carry_marks(work: WorkingSet, row: PairRow) -> None:
     """Carry the correction mark over a copy that is deleted, matched anew or created for a new ID."""
     if row.pair.kind == RESULT:
         _carry_correction(work, row)
+        replace_unserved_file(work, row)
     _end_kept_wording(work.context.kind_for(row.pair), row.pair)
 
 

@@ -127,7 +127,7 @@ def _keep_only(work: WorkingSet, pair: Pair, slots: Mapping[Side, Fields | None]
     pair.declined = pair.note = None
     pair.failures = {}
     pair.unread_fields = ()
-    pair.has_unseen_note = False
+    pair.has_unseen_note = pair.has_unserved_file = False
     starts = [starts_at(kind, slot) or 0 for slot in (*slots.values(), pair.notice) if slot]
     if starts and max(starts) > work.now:  # a past slot is erased when its pending write ends
         rechecks.add(work.tx, pair.id, (max(starts) // DAY_SECONDS + 1) * DAY_SECONDS)

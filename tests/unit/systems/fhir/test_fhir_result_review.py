@@ -13,6 +13,8 @@ from medmost.domain.rollout.stages import Stage
 from medmost.domain.states import DocumentState
 from medmost.features.daily_work.status.collect import current_status
 from medmost.features.daily_work.status.schemas import is_in_sync
+from medmost.features.daily_work.tasks.schemas import ListTasks
+from medmost.features.daily_work.tasks.service import list_tasks
 from medmost.features.federal.documents import signing_queue
 from medmost.features.federal.documents.disclosed_service import list_disclosed
 from medmost.features.federal.documents.schemas import ListDisclosed
@@ -20,9 +22,12 @@ from medmost.mapping.load import with_in_person_services
 from medmost.store import settings
 from medmost.store.channels import documents
 from medmost.store.controls import result_review, safety_stops, stages
+from medmost.sync.pairs import specimen_notes
+from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.sync.rereads import current_versions
 from medmost.sync.rereads.promises import stated_times
 from medmost.sync.rereads.verification import Verification
+from medmost.systems.error_mapping import lost_response_error
 from medmost.upgrades.result_review import ResultReview
 from support.console.server import app_of
 from support.documents.clinic import (
@@ -38,7 +43,7 @@ from support.documents.clinic import (
 from support.documents.fhir_laboratory import BLOOD, hemoglobin, laboratory, signed_report
 from support.fakes.remd import Register
 from support.memory.fhir_clinic import FILE, MAPPINGS, FhirClinic, coded, observation, ref
-from support.memory.fhir_upgrade import AUDIT, read_with_shared_notes, verify
+from support.memory.fhir_upgrade import AUDIT, read_with_shared_notes, read_without_defects, verify
 from support.memory.results import differences, withdraw_consent
 
 pytestmark = pytest.mark.slow
@@ -95,7 +100,7 @@ async def released(clinic: FhirClinic, folder, register: Register | None = None)
 
 def review_of(clinic: FhirClinic, app) -> ResultReview:
     poller = app.engine.pollers[Side.EMIAS]
-    return ResultReview(poller, Verification(poller, FILE, clinic.system._settings, AUDIT))
+    return ResultReview(poller, Verification(poller, FILE, clinic.system._settings, AUDIT), app.gosuslugi)
 
 
 def copies(app) -> dict[str, str]:
@@ -105,6 +110,39 @@ def copies(app) -> dict[str, str]:
 
 async def progress(app) -> int | None:
     return (await current_status(app.engine)).kinds["result"].reviewed
+
+
+async def causes(app, folder) -> list[str]:
+    return [cause for task in await list_tasks(app_of(app, folder), ListTasks()) for cause in task.causes]
+
+
+async def register_all(app, register: Register, folder) -> None:
+    await sign_all(app, folder)
+    await register.work()
+    await deliver(app)
+
+
+async def replace_unserved_file(app, register: Register, folder) -> str:
+    """Sign the only new version, which must have a task until then, and return its file."""
+    (document,) = await waiting(app)
+    file = document.contents.file.decode()
+    assert (document.version, SECRET in file, "Результат исправлен" in file) == (2, False, False)
+    assert "unserved_file" in await causes(app, folder)
+    await register_all(app, register, folder)
+    assert await register.file(document.uid)
+    assert ("unserved_file" in await causes(app, folder), await waiting(app)) == (False, [])
+    assert await app.database.read(safety_stops.active) == []
+    return file
+
+
+def archive(clinic: FhirClinic, *ids: str) -> None:
+    """Make the server respond as if it had never had these reports."""
+    for id_ in ids:
+        del clinic.server.records["DiagnosticReport"][id_], clinic.server.versions["DiagnosticReport", id_]
+
+
+def tube(*notes: str) -> dict:
+    return BLOOD | {"id": "tube", "note": [{"text": text} for text in notes]}
 
 
 async def test_review_withdraws_hiv_rows_and_hides_shared_notes(tmp_path, monkeypatch) -> None:
@@ -203,7 +241,113 @@ async def test_review_reads_nothing_while_results_are_stopped(tmp_path) -> None:
             assert (bool(clinic.server.requested_urls), await progress(app) is None) == (is_read, is_read)
 
 
-async def test_note_on_a_shared_specimen_is_never_a_correction(tmp_path) -> None:
+async def test_missing_result_loses_its_note_but_not_its_defect(tmp_path) -> None:
+    clinic = clinic_with("shared")
+    clinic.put(tube(SECRET, "Гемолиз"))
+    async with released(clinic, tmp_path) as (app, upgrade):
+        report = clinic.server.records["DiagnosticReport"]["shared"]
+        archive(clinic, "shared")
+        assert await (await upgrade()).run_for_command() is None
+        await app.engine.run_until_idle(0)
+        text = copies(app)["shared"]
+        assert (SECRET in text, "Гемолиз" in text, "Результат" in text) == (False, True, False)
+        assert await progress(app) is None
+        clinic.server.records["DiagnosticReport"]["shared"] = report
+        assert await verify(clinic, app, "result") == 0
+        assert (copies(app)["shared"], await causes(app, tmp_path)) == (text, [])
+
+
+@pytest.mark.parametrize("failure", ["denied", "disconnected"])
+async def test_failing_result_loses_its_note_after_a_day_without_an_outage(tmp_path, failure: str) -> None:
+    clinic = clinic_with()
+    report = signed_report("Observation/p", specimen=[ref("Specimen/tube")], id="shared")
+    clinic.put(hemoglobin(140) | {"id": "p"}, report)
+    server = clinic.server
+
+    def fail_one(request):
+        if "shared" not in f"{request.url} {request.body}":
+            return None
+        if failure == "disconnected":
+            raise lost_response_error(Side.EMIAS, "reset")
+        return server.reject(403, "no")
+
+    async with released(clinic, tmp_path) as (app, upgrade):
+        review = await upgrade()
+        steps = [(0, fail_one), (12, lambda _: server.reject(400, "down")), (24, fail_one), (23, fail_one)]
+        for hours, server.before in [*steps, (2, fail_one)]:
+            assert SECRET in copies(app)["shared"]
+            app.context.clock.skipped_seconds += hours * 3600
+            await review.run_for_command()
+            await app.engine.run_until_idle(0)
+        assert (SECRET in copies(app)["shared"], await progress(app)) == (False, None)
+
+
+@pytest.mark.parametrize("is_missing", [False, True])
+async def test_copy_without_values_is_withdrawn_only_for_a_hidden_note(tmp_path, is_missing: bool) -> None:
+    clinic = clinic_with("shared", "alone")
+    clinic.put(tube("Гемолиз"))
+    async with released(clinic, tmp_path) as (app, upgrade):
+        await withdraw_consent(app)
+        await app.synchronize()
+        archive(clinic, *(["shared", "alone"] if is_missing else []))
+        with pytest.MonkeyPatch.context() as patch:
+            patch.setattr(UnitOfWork, "count_delete", lambda *_: pytest.fail("counts toward a safety stop"))
+            await (await upgrade()).run_for_command()
+        await app.engine.run_until_idle(0)
+        assert (sorted(copies(app)), await progress(app)) == (["r", "shared"], None)
+
+
+@pytest.mark.parametrize("missing", [["shared"], ["withheld"], ["shared", "withheld", "alone", "own"]])
+async def test_document_is_replaced_although_a_result_is_missing(tmp_path, missing: list[str]) -> None:
+    clinic = clinic_with("shared", "alone", "own", "withheld")
+    register = Register()
+    async with released(clinic, tmp_path, register) as (app, upgrade):
+        await register_all(app, register, tmp_path)
+        archive(clinic, *missing)
+        await (await upgrade()).run_for_command()
+        await deliver(app)
+        await replace_unserved_file(app, register, tmp_path)
+
+
+async def test_document_is_replaced_when_a_withheld_result_arrives_later(tmp_path) -> None:
+    clinic = clinic_with("shared")
+    register = Register()
+    async with released(clinic, tmp_path, register) as (app, upgrade):
+        await register_all(app, register, tmp_path)
+        await (await upgrade()).run_for_command()
+        await deliver(app)
+        assert await waiting(app) == []
+        clinic.put(clinic_with("withheld").server.records["DiagnosticReport"]["withheld"])
+        await deliver(app)
+        await replace_unserved_file(app, register, tmp_path)
+
+
+@pytest.mark.parametrize("has_secret", [False, True])
+@pytest.mark.parametrize("is_direct", [False, True])
+async def test_document_keeps_the_defect_of_a_withheld_tests_tube(tmp_path, is_direct, has_secret) -> None:
+    clinic = clinic_with("shared", "withheld")
+    clinic.put(tube("Гемолиз", *[SECRET] * has_secret))
+    register = Register()
+    async with released(clinic, tmp_path, register) as (app, upgrade):
+        await register_all(app, register, tmp_path)
+        if not is_direct:
+            review = await upgrade()
+            with pytest.MonkeyPatch.context() as patch:  # release 0.11.0
+                read_without_defects(patch)
+                patch.setattr(specimen_notes, "_is_document", lambda *_: False)
+                await review.run_for_command()
+        await (await upgrade()).run_for_command()
+        await deliver(app)
+        if has_secret:
+            assert "Гемолиз" in await replace_unserved_file(app, register, tmp_path)
+            return
+        assert [bool(await register.file(uid)) for uid in register.registered] == [True, True]
+        assert await verify(clinic, app, "result") == 0
+        listed = await list_disclosed(app_of(app, tmp_path), ListDisclosed())
+        assert (await waiting(app), await causes(app, tmp_path), listed.rows) == ([], [], [])
+
+
+async def test_hidden_note_is_never_a_correction(tmp_path) -> None:
     clinic = clinic_with("shared")
     async with released(clinic, tmp_path) as (app, upgrade):
         await (await upgrade()).run_for_command()
@@ -228,7 +372,7 @@ async def test_edit_before_the_review_is_marked_only_for_its_own_change(tmp_path
         assert (copies(app)["shared"][:18], SECRET in copies(app)["shared"]) == ("Результат дополнен", False)
 
 
-async def test_registered_documents_get_no_new_version_and_are_listed(tmp_path) -> None:
+async def test_only_a_document_that_is_no_longer_served_gets_a_new_version(tmp_path) -> None:
     clinic = clinic_with("panel", "shared", "alone", "own", "withheld")
     clinic.put(BLOOD | {"collection": {"fastingStatusCodeableConcept": coded("NF")}})
     register = Register()
@@ -240,7 +384,11 @@ async def test_registered_documents_get_no_new_version_and_are_listed(tmp_path) 
         await (await upgrade()).run_for_command()
         assert await verify(clinic, app, "result") == 0
         await deliver(app)
-        assert await app.database.read(documents.count) == {DocumentState.REGISTERED: 5}
+        assert await app.database.read(documents.count) == {
+            DocumentState.REGISTERED: 5,
+            DocumentState.UNSIGNED: 1,
+        }
+        await replace_unserved_file(app, register, tmp_path)
 
         def records(tx, listed):
             found = (documents.by_id(tx, app.context.cipher, row.document) for row in listed.rows)
@@ -248,7 +396,7 @@ async def test_registered_documents_get_no_new_version_and_are_listed(tmp_path) 
 
         stored = await app.database.read(lambda tx: documents.page(tx, app.context.cipher, 0, 9))
         served = {item.contents.record["Номер документа"] for item in stored if await register.file(item.uid)}
-        assert served == {"r", "alone", "own"}
+        assert served == {"r", "alone", "own", "shared"}
         for _ in range(2):
             listed = await list_disclosed(app_of(app, tmp_path), ListDisclosed())
             names = await app.database.read(lambda tx, listed=listed: records(tx, listed))
@@ -406,7 +554,7 @@ async def test_sent_document_is_served_after_a_note_is_added(tmp_path) -> None:
         assert len(register.registered) == 1
 
 
-async def test_document_made_after_the_upgrade_is_served_although_its_note_is_edited(tmp_path) -> None:
+async def test_document_made_after_the_upgrade_is_served_although_a_note_is_added(tmp_path) -> None:
     clinic = laboratory()
     register = Register()
     async with released(clinic, tmp_path, register) as (app, upgrade):
@@ -414,13 +562,13 @@ async def test_document_made_after_the_upgrade_is_served_although_its_note_is_ed
         clinic.put(with_own_notes("Гемолиз"))
         await deliver(app)
         await sign_all(app, tmp_path)
-        clinic.put(with_own_notes("Липемия"))
+        clinic.put(with_own_notes("Гемолиз", "Липемия"))
         await deliver(app)
         await register.work()
         assert ["Гемолиз" in file.decode() for file in register.registered.values()] == [True]
 
 
-async def test_registered_document_that_no_search_finds_is_listed_and_not_replaced(tmp_path) -> None:
+async def test_registered_document_that_no_search_finds_is_listed_and_replaced(tmp_path) -> None:
     register = Register()
     async with released(clinic_with("shared", "withheld"), tmp_path, register) as (app, upgrade):
         register.drops_responses = register.silent = True
@@ -428,7 +576,7 @@ async def test_registered_document_that_no_search_finds_is_listed_and_not_replac
         await register.work()
         register.drops_responses = register.silent = register.searches = False
         await retry_for_hours(app, await upgrade(), register)
-        assert await app.database.read(documents.count) == {DocumentState.REGISTERED: 2}
+        await replace_unserved_file(app, register, tmp_path)
         (row,) = (await list_disclosed(app_of(app, tmp_path), ListDisclosed())).rows
         assert [uid for uid in register.registered if not await register.file(uid)] == [row.uid]
         assert (await app.states("result"), await progress(app)) == ({"level": 2, "withheld": 1}, None)

@@ -63,7 +63,7 @@ async def _after_polling(app: App, poll_results: dict[tuple[Side, str], PollResu
         kind for (side, kind), result in poll_results.items() if side is Side.EMIAS and not result.error
     ]
     if RESULT in polled and not app.engine.running:
-        review = ResultReview(app.engine.pollers[Side.EMIAS], app.verification)
+        review = ResultReview(app.engine.pollers[Side.EMIAS], app.verification, app.systems[Side.GOSUSLUGI])
         poll_results[Side.EMIAS, RESULT].error = await review.run_for_command()
     for kind, error in (
         await app.verification.run_for_command(polled, in_service=app.engine.running)

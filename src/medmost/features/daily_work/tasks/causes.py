@@ -8,7 +8,7 @@ from typing import Any, Final, NamedTuple
 
 from medmost.auth.roles import RIGHTS, Role
 from medmost.domain.consent import Suspension
-from medmost.domain.reasons import RULES, UNSEEN_NOTE, Reason
+from medmost.domain.reasons import RULES, UNSEEN_NOTE, UNSERVED_FILE, Reason
 from medmost.domain.record import POLICY
 from medmost.domain.states import Loss
 from medmost.features.daily_work.tasks.schemas import Task
@@ -369,6 +369,16 @@ CAUSES: Final = {
         ),
         Party.SHIFT_LEAD,
         SERIOUS,
+    ),
+    UNSERVED_FILE: Cause(
+        Label("the document cannot be opened until its new version is signed"),
+        "",
+        Label(
+            "The registered file has a note on the specimen that is no longer shown. The doctor signs the "
+            "version without it under “My documents”."
+        ),
+        Party.CLINIC,
+        request=Label("Ask the doctor to sign these documents under “My documents”."),
     ),
     "unsigned": Cause(
         Label("awaiting the doctor's signature"),

@@ -35,7 +35,7 @@ def finish(work: UnitOfWork, **entry: object) -> None:
     # Responses to medmost's own writes and operators' actions never count toward a safety stop.
     if work.received is not None:
         safety_stops.check_safety_stops(work)
-        swaps.release_different_records(work)
+        swaps.release_different_records(work, [work.rows[id_] for id_ in work.dirty])
     slot_waits.release_waiting_visits(work, work.received or ())
     swaps.release_handed_over_keys(work)
     slot_waits.refresh_stale_slots(work, work.received or ())

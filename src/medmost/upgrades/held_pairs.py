@@ -26,6 +26,7 @@ from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.retained_values import retain
 from medmost.sync.pairs.unit_of_work import UnitOfWork
+from medmost.sync.waits import swaps
 
 BATCH_SIZE: Final = 200
 
@@ -60,6 +61,21 @@ def reread_quarantined(tx: Transaction, context: Context, after: int) -> int | N
         elif row.pair.hold == Hold.QUARANTINED:
             end_quarantine(row.pair, side, known=state.baseline is not None)
             replan(work, row)
+    finish(work)
+    return ids[-1] if len(ids) == BATCH_SIZE else None
+
+
+def release_different_records(tx: Transaction, context: Context, after: int) -> int | None:
+    """Deliver the visits and doses that were held as duplicates, although their details differ."""
+    query = (
+        "SELECT pair FROM pair_cause WHERE cause = 'duplicate' AND kind IN ('visit', 'vaccination') "
+        "AND pair > ? ORDER BY pair LIMIT ?"
+    )
+    ids = [id_ for (id_,) in tx.execute(query, (after, BATCH_SIZE))]
+    work = UnitOfWork(tx, context, READ.action)
+    swaps.release_different_records(
+        work, [row for row in work.open_pairs(ids) if row.pair.kind in context.mappings]
+    )
     finish(work)
     return ids[-1] if len(ids) == BATCH_SIZE else None
 

@@ -37,6 +37,7 @@ STEPS: Final = (
     Step("upgrade.rejections", held_pairs.reopen_rejections, delays_start=True),
     Step("upgrade.links", held_pairs.review_unchecked_links),
     Step("upgrade.quarantine", held_pairs.reread_quarantined),
+    Step("upgrade.different_records", held_pairs.release_different_records),
     Step("upgrade.suspicions", indexes.delete_stale_suspicions),
     Step("upgrade.listed_clinics", indexes.index_listed_clinics),
     Step("values.cleaned", leftover_values.clean),

@@ -7,6 +7,7 @@ deleted and created again, which frees its place for the other. Records at EMIAS
 from __future__ import annotations
 
 from collections import defaultdict
+from collections.abc import Sequence
 from typing import Final
 
 from medmost.domain.duplicates import are_different_pairs, may_share_key
@@ -138,12 +139,11 @@ def release_handed_over_keys(work: UnitOfWork) -> None:
                 _release_successor(work, row, side)
 
 
-def release_different_records(work: UnitOfWork) -> None:
+def release_different_records(work: UnitOfWork, rows: Sequence[PairRow]) -> None:
     """Resume the duplicates that a read has shown to be different (rule: different-records-share-a-key).
 
     Staff have corrected a room, or the patient has linked an account, so that the values are known.
     """
-    rows = (work.rows[id_] for id_ in sorted(work.dirty))
     keys = {(row.pair.kind, row.key_index) for row in rows if row.key_index and may_share_key(row.pair)}
     for kind, key in sorted(keys):
         work.preload_keys(kind, [key])

@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import pytest
 
+from medmost.domain import duplicates
 from medmost.domain.record import Side
 from medmost.features.reconciliation.audit.compare import audit
 from support.memory.app import memory_env
 from support.memory.patients import ANNA, document, records, register_patients, visit
+from support.memory.upgrades import run_step
 
 G, E = Side.GOSUSLUGI, Side.EMIAS
 SKIN_TEST = {"infection": "Туберкулёз", "dose": 1, "series": None}
@@ -102,6 +104,21 @@ async def test_records_that_were_read_before_the_link_arrive(tmp_path):
         await register_patients(env)
         await env.synchronize()
         assert shown(env, "visit", "room") == ["1", "2", "3"]
+
+
+async def test_upgrade_releases_only_the_different_records(env):
+    with pytest.MonkeyPatch.context() as released:
+        released.setattr(duplicates, "details_of", lambda *_: ())
+        for lot in ("C1", "C2", "C3", "C1"):
+            env.emias.put("vaccination", record("vaccination", date="1998", series=lot))
+        await env.synchronize()
+    assert shown(env, "vaccination", "series") == ["C1"]
+    (copy,) = env.gosuslugi.refs("vaccination")
+    await run_step(env, "upgrade.different_records")
+    await env.synchronize()
+    assert shown(env, "vaccination", "series") == ["C1", "C2", "C3"]
+    assert copy in env.gosuslugi.refs("vaccination")
+    assert await env.states("vaccination") == {"level": 3, "ambiguous": 1}
 
 
 async def test_records_in_both_systems_are_paired_by_their_details(env):

@@ -163,7 +163,8 @@ def test_each_difference_is_one_write_to_one_side(any_world: World) -> None:
         clinic = any_world.planted["emias"][collection]
         writes = portal["writes"] + clinic["writes"]
         replaced = len(portal["overruled"])  # a delete and a create
-        assert writes == portal["one_sided"] + clinic["one_sided"] + portal["differing"] + replaced
+        canceled = portal["cleared"] - portal["recalled"]
+        assert writes == portal["one_sided"] + clinic["one_sided"] + portal["differing"] + replaced + canceled
         if collection in ONE_WAY:
             assert clinic["writes"] == 0
     owners = {"phone": "gosuslugi", "email": "gosuslugi"}

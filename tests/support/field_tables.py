@@ -237,6 +237,8 @@ KEYS = {
     "vaccinations": ("policy_number", "infection", "date", "dose"),
     "requests": ("order_id",),
 }
+CANCELED_RESULT = 2
+"""The index of the result status «Отменён»."""
 
 
 def _at(body: Fields, path: str) -> Any:
@@ -257,7 +259,8 @@ def read(system: str, collection: str, body: Fields) -> Fields:
     if collection == "organizations" and fields["active"] is None:
         fields["active"] = 1
     if collection == "results":
-        rows = body["Показатели" if side == 0 else "observations"]
+        member = "Показатели" if side == 0 else "observations"
+        rows = body.get(member, []) if side == 0 and fields["status"] == CANCELED_RESULT else body[member]
         fields["observations"] = [read(system, "observations", row) for row in rows]
     return fields
 

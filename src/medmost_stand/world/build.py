@@ -309,7 +309,7 @@ def _seeds(
     serialize: Callable[[Record], Body],
 ) -> tuple[list[Seed], dict[str, Any]]:
     planted: dict[str, Any] = {mark: [] for mark in LISTED_MARKS}
-    planted |= {"one_sided": 0, "differing": 0, "writes": 0, "unlinked": 0}
+    planted |= {"one_sided": 0, "differing": 0, "writes": 0, "unlinked": 0, "recalled": 0, "cleared": 0}
     id_for = opaque_ids(system, *id_salt, collection)
     extra_fields_for = _system_only_fields(system, collection, part)
     empty = dict.fromkeys(EMPTY_STRING_FIELDS.get(collection, ()), "") if system == "gosuslugi" else {}
@@ -319,6 +319,8 @@ def _seeds(
         record = entity.at.get(system)
         if entity.mark != "level":
             _count(planted, entity, system, here=record is not None)
+        if collection == "results" and entity.at.get("emias", {}).get("status") == "cancelled":
+            _count_canceled_result(planted, entity, system)
         if record is None:
             continue
         body = serialize(record)
@@ -348,6 +350,16 @@ def _count(planted: dict[str, Any], entity: Entity, system: System, *, here: boo
         planted["writes"] += here
     elif entity.mark == "unlinked":
         planted["unlinked"] += here
+
+
+def _count_canceled_result(planted: dict[str, Any], entity: Entity, system: System) -> None:
+    """Count a canceled result, which gets no first copy, and whose existing copy loses its values."""
+    if entity.mark == "one_sided":
+        planted["recalled"] += 1
+        planted["writes"] -= system == "gosuslugi"
+    elif entity.mark == "level":
+        planted["cleared"] += 1
+        planted["writes"] += system == "gosuslugi"
 
 
 def _system_only_fields(system: System, collection: str, part: WorldPart) -> Callable[[int], Body]:

@@ -131,6 +131,8 @@ class World:
     * `one_sided`: the number of records that exist only in this system and must be synchronized. It covers
       linked people and non-personal data, and includes rejected visits but not invalid or foreign records.
     * `differing`: the number of pairs that one write synchronizes. It is the same for both systems.
+    * `recalled`: the number of `one_sided` results that are canceled, and need no write.
+    * `cleared`: the number of canceled results that are equal in both systems. Their copies need a write.
     * `writes`: the number of successful writes that this system must receive, one per difference.
     * `unlinked`: the number of records of unverified citizens. They never leave EMIAS and are not included
       in any other count.

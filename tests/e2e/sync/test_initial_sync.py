@@ -63,11 +63,12 @@ async def test_initial_differences_match_seeded_data(sync_run: SyncRun) -> None:
             seeded_gosuslugi[collection]["foreign"]
         ), collection
         assert (
-            len(diff.only["emias"])
+            len(diff.only["emias"] | diff.recalled)
             == seeded_emias[collection]["one_sided"] + seeded_emias[collection]["unlinked"]
         ), collection
         conflicts = {pair for pair in diff.differing if pair[0] in seeded_gosuslugi[collection]["conflict"]}
-        assert len(diff.differing) - len(conflicts) == seeded_gosuslugi[collection]["differing"], collection
+        differing = seeded_gosuslugi[collection]["differing"] + seeded_gosuslugi[collection]["cleared"]
+        assert len(diff.differing) - len(conflicts) == differing, collection
         assert {pair[1] for pair in conflicts} == set(seeded_emias[collection]["conflict"]), collection
 
 
@@ -90,7 +91,8 @@ async def test_only_unlinked_records_remain_exclusive_to_emias(sync_run: SyncRun
     linked = {citizen["policy_number"] for citizen in sync_run.linked}
     for collection, diff in sync_run.after.items():
         records = await sync_run.systems.export("emias", collection)
-        assert len(diff.only["emias"]) == sync_run.planted["emias"][collection]["unlinked"]
+        planted = sync_run.planted["emias"][collection]
+        assert len(diff.only["emias"] | diff.recalled) == planted["unlinked"] + planted["recalled"]
         assert not any(records[ref].get("policyNumber") in linked for ref in diff.only["emias"])
 
 

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 
 from support.e2e.processes import COLLECTIONS, Body, Systems
-from support.field_tables import KEYS, Fields, read
+from support.field_tables import CANCELED_RESULT, KEYS, Fields, read
 
 DELETED = ("deletedAt", "удалено")
 REJECTED = 5
@@ -22,6 +22,7 @@ class Differences:
     rejected: set[str] = field(default_factory=set)  # only in Gosuslugi, as expected
     differing: dict[tuple[str, str], list[str]] = field(default_factory=dict)  # (Gosuslugi, EMIAS) -> fields
     equal: int = 0
+    recalled: set[str] = field(default_factory=set)  # canceled results that are only in EMIAS, as expected
 
 
 def compare(collection: str, gosuslugi: Mapping[str, Body], emias: Mapping[str, Body]) -> Differences:
@@ -49,8 +50,13 @@ def compare(collection: str, gosuslugi: Mapping[str, Body], emias: Mapping[str, 
                 name for name in gosuslugi_fields if gosuslugi_fields[name] != emias_fields[name]
             )
         diff.only["gosuslugi"] |= set(left)
-        diff.only["emias"] |= set(right)
+        diff.recalled |= {ref for ref, fields in right.items() if _is_canceled_result(collection, fields)}
+        diff.only["emias"] |= set(right) - diff.recalled
     return diff
+
+
+def _is_canceled_result(collection: str, fields: Fields) -> bool:
+    return collection == "results" and fields["status"] == CANCELED_RESULT
 
 
 def _by_key(
@@ -65,6 +71,8 @@ def _by_key(
         except (ValueError, TypeError):
             diff.unreadable[system].add(ref)
             continue
+        if system == "emias" and _is_canceled_result(collection, fields):  # its copy must have no values
+            fields |= {"conclusion": None, "document_url": None, "observations": []}
         by_key.setdefault(tuple(fields[name] for name in KEYS[collection]), {})[ref] = fields
     return by_key
 

@@ -28,6 +28,7 @@ from medmost.store.records import horizon, pairs, refs
 from medmost.store.transaction import Transaction
 from medmost.sync.engine import housekeeping
 from medmost.sync.engine.roles import ALL
+from medmost.upgrades import steps as upgrade_steps
 from support import query_plans
 from support.console.server import app_of
 from support.memory.app import MemoryEnv, memory_env
@@ -62,7 +63,8 @@ async def large(
         await populate_patients(here)
         leader = here.engine.leaders.leader_for("schedule")
         assert await leader.is_leader()
-        await housekeeping.run_housekeeping(here.context, here.database, leader)  # finishes one-time upgrades
+        await housekeeping.run_housekeeping(here.context, here.database, leader)
+        await here.database.write(upgrade_steps.skip_all)  # as in a new installation
         await here.database.write(partial(query_plans.grow, now=time.time()))
         statements = query_plans.record(here.database)
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Literal
+from typing import Final, Literal
 
 import msgspec
 
@@ -11,6 +11,8 @@ from medmost.store.rows import put, select_rows
 from medmost.store.transaction import Deferred, Transaction
 
 State = Literal["approved", "waiting", "former"]
+RECHECK_SUFFIX: Final = " recheck"
+"""The suffix of a version hash while a pass runs that changes no key, so that writes need not wait for it."""
 
 
 class MappingVersion(msgspec.Struct, frozen=True):
@@ -74,10 +76,11 @@ def remap_progress(tx: Transaction, kind: str, *, locks: bool = False) -> tuple[
     return ("", None) if row is None else msgspec.json.decode(row[0], type=tuple[str, int | None])
 
 
-def defer_remapping_kinds(tx: Transaction) -> Deferred[frozenset[str]]:
-    """Submit a query for the kinds whose stored records still have to be remapped."""
-    rows = tx.execute("SELECT name FROM setting WHERE name LIKE 'mapping_read.%' AND value NOT LIKE '%null]'")
-    return lambda: frozenset(row[0].partition(".")[2] for row in rows)
+def defer_remapping_kinds(tx: Transaction) -> Deferred[dict[str, bool]]:
+    """Submit a query for the kinds whose stored records are being remapped, and whether each is a recheck."""
+    query = "SELECT name, value FROM setting WHERE name LIKE 'mapping_read.%' AND value NOT LIKE '%null]'"
+    rows = tx.execute(query)
+    return lambda: {name.partition(".")[2]: RECHECK_SUFFIX in value for name, value in rows}
 
 
 def set_remap_progress(tx: Transaction, kind: str, hash_: str, upto: int | None) -> None:

@@ -26,6 +26,8 @@ class Stages(dict[str, KindStage]):
     read_again: frozenset[str] = frozenset()
     """Kinds whose stored records are being remapped after a mapping change. They are not written meanwhile.
     """
+    rechecking: frozenset[str] = frozenset()
+    """Kinds whose stored records are being remapped while they are written."""
 
     def __missing__(self, kind: str) -> KindStage:
         return KindStage()
@@ -73,7 +75,9 @@ def defer_stages(tx: Transaction) -> Deferred[Stages]:
             for kind, stage, paused in rows
         )
         result.stops = stops
-        result.read_again = fetch_remapping()
+        remapping = fetch_remapping()
+        result.rechecking = frozenset(kind for kind, is_recheck in remapping.items() if is_recheck)
+        result.read_again = frozenset(remapping) - result.rechecking
         return result
 
     return read

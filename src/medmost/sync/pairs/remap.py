@@ -31,6 +31,8 @@ from medmost.sync.pairs.schema_profiles import SchemaWatch
 
 INVALID_ONLY_SUFFIX = " unfit"
 """The suffix of a version hash while only invalid records are being remapped with that version."""
+INVALID_FIRST_SUFFIX = " unfit first"
+"""The same, if a recheck of all records follows."""
 HoldFilter = Callable[[Side, Reading], Reading]
 """Callback that applies a side's field holds to a reading (`SchemaWatch.with_held_values`)."""
 
@@ -48,6 +50,10 @@ def _stored(state: SideState) -> _Mapped:
     return _Mapped(state.current, state.problems, state.gaps, state.restricted)
 
 
+def without_suffix(stored_version: str) -> str:
+    return stored_version.partition(" ")[0]
+
+
 def remap_rows(
     tx: Transaction,
     rows: Sequence[PairRow],
@@ -61,7 +67,7 @@ def remap_rows(
     """Remap the rows of one kind that do not use `version` yet. Return the IDs of the pairs that changed."""
     kind = mapping.kind.name
     stored_version, last_id = mapping_versions.remap_progress(tx, kind)
-    if stored_version.removesuffix(INVALID_ONLY_SUFFIX) == version:
+    if without_suffix(stored_version) == version and not stored_version.endswith(INVALID_FIRST_SUFFIX):
         rows = [row for row in rows if last_id is not None and row.pair.id > last_id]
         if stored_version.endswith(INVALID_ONLY_SUFFIX):
             rows = [row for row in rows if row.state == PairState.INVALID]

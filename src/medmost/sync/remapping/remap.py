@@ -6,7 +6,9 @@ remapped on demand (`Context.remap_rows`), because its old values must not be co
 (rule: present-reading).
 
 No writes are sent for the kind until all of its records are remapped (`store.controls.stages`). A record that
-appears to be new may match a record that is still stored under a key from the old mapping.
+appears to be new may match a record that is still stored under a key from the old mapping. If the
+change only accepts or withholds more, writes wait only for the invalid records, and the others are rechecked
+afterward.
 """
 
 from __future__ import annotations
@@ -21,12 +23,18 @@ from medmost.domain.states import PairState
 from medmost.mapping.version import changes_restrictions, encoded, kind_hash, widens
 from medmost.sleep import sleep_unless_stopped
 from medmost.store.controls import mapping_versions
+from medmost.store.controls.mapping_versions import RECHECK_SUFFIX
 from medmost.store.database import Database
 from medmost.store.records import gaps, pairs
 from medmost.store.transaction import Transaction
 from medmost.sync.commit import finish
 from medmost.sync.pairs.context import Context
-from medmost.sync.pairs.remap import INVALID_ONLY_SUFFIX, discard_invalid_document
+from medmost.sync.pairs.remap import (
+    INVALID_FIRST_SUFFIX,
+    INVALID_ONLY_SUFFIX,
+    discard_invalid_document,
+    without_suffix,
+)
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 
@@ -37,19 +45,13 @@ BATCH_SIZE = 500
 
 
 def schedule_remap(tx: Transaction, context: Context, kind: str) -> None:
-    """Schedule the stored records of a kind for remapping, unless they already use the current mapping.
-
-    If the new version only accepts more input than the previous version, only invalid records are remapped.
-    """
+    """Schedule the stored records of a kind for remapping, unless they already use the current mapping."""
     rule = context.mappings[kind].rule
     version = kind_hash(rule)
     (stored_version, last_id) = mapping_versions.remap_progress(tx, kind)
-    if stored_version.removesuffix(INVALID_ONLY_SUFFIX) != version:
-        previous = mapping_versions.by_hash(tx, kind, stored_version.removesuffix(INVALID_ONLY_SUFFIX))
-        fully_remapped = last_id is None or stored_version.endswith(INVALID_ONLY_SUFFIX)
-        only_invalid = fully_remapped and previous is not None and _spares_valid(previous.rule, encoded(rule))
-        only_invalid = only_invalid and not gaps.pair_ids(tx, [kind], 1)  # an omitted value may now be valid
-        mapping_versions.set_remap_progress(tx, kind, version + INVALID_ONLY_SUFFIX * only_invalid, 0)
+    if without_suffix(stored_version) != version:
+        suffix = _first_pass(tx, kind, encoded(rule), stored_version, is_finished=last_id is None)
+        mapping_versions.set_remap_progress(tx, kind, version + suffix, 0)
     elif last_id is None:
         context.active_remaps.pop(kind, None)
         return
@@ -61,10 +63,18 @@ def only_widens(old: bytes, new: bytes) -> bool:
     return widens(msgspec.json.decode(old), msgspec.json.decode(new))
 
 
-def _spares_valid(old: bytes, new: bytes) -> bool:
-    return only_widens(old, new) and not changes_restrictions(
-        msgspec.json.decode(old), msgspec.json.decode(new)
+def _first_pass(tx: Transaction, kind: str, rule: bytes, stored_version: str, *, is_finished: bool) -> str:
+    """Return the suffix of the pass that applies a new version. Without one, it remaps every record."""
+    previous = mapping_versions.by_hash(tx, kind, without_suffix(stored_version))
+    has_outdated_keys = not is_finished and stored_version == without_suffix(stored_version)
+    if previous is None or has_outdated_keys or not only_widens(previous.rule, rule):
+        return ""
+    affects_valid = (
+        not (is_finished or stored_version.endswith(INVALID_ONLY_SUFFIX))
+        or changes_restrictions(msgspec.json.decode(previous.rule), msgspec.json.decode(rule))
+        or gaps.pair_ids(tx, [kind], 1)  # an omitted value may now be valid
     )
+    return INVALID_FIRST_SUFFIX if affects_valid else INVALID_ONLY_SUFFIX
 
 
 def enable_lazy_remap(context: Context, kind: str) -> None:
@@ -92,7 +102,7 @@ async def remap_next_batch(context: Context, database: Database) -> bool:
     """
     for kind, version in tuple(context.active_remaps.items()):
         stored_version, last_id = await database.read(partial(mapping_versions.remap_progress, kind=kind))
-        if stored_version.removesuffix(INVALID_ONLY_SUFFIX) != version:
+        if without_suffix(stored_version) != version:
             continue  # another process has changed the mapping and is about to record it
         if last_id is not None:
             await database.write(partial(_remap_batch, context=context, kind=kind))
@@ -105,10 +115,11 @@ async def remap_next_batch(context: Context, database: Database) -> bool:
 def _remap_batch(tx: Transaction, context: Context, kind: str) -> None:
     stored_version, last_id = mapping_versions.remap_progress(tx, kind, locks=True)
     version = context.active_remaps.get(kind)
-    if version is None or last_id is None or stored_version.removesuffix(INVALID_ONLY_SUFFIX) != version:
+    if version is None or last_id is None or without_suffix(stored_version) != version:
         return  # another task or process has already done this work
     work = UnitOfWork(tx, context, "mapping.reread")
-    states = [PairState.INVALID] if stored_version.endswith(INVALID_ONLY_SUFFIX) else pairs.OPEN
+    only_invalid = stored_version.endswith((INVALID_ONLY_SUFFIX, INVALID_FIRST_SUFFIX))
+    states = [PairState.INVALID] if only_invalid else pairs.OPEN
     ids = pairs.ids_in_states(tx, [kind], states, BATCH_SIZE, after=last_id)
     work.load(ids)
     # A pair that was remapped on demand may have been saved without being replanned.
@@ -116,10 +127,12 @@ def _remap_batch(tx: Transaction, context: Context, kind: str) -> None:
     for row in changed:
         replan(work, row)
     finish(work, **({"kind": kind, "reread": len(changed)} if changed else {}))
-    if len(ids) < BATCH_SIZE:
-        mapping_versions.set_remap_progress(tx, kind, version, None)
-    else:
+    if len(ids) == BATCH_SIZE:
         mapping_versions.set_remap_progress(tx, kind, stored_version, ids[-1])
+    elif stored_version.endswith(INVALID_FIRST_SUFFIX):
+        mapping_versions.set_remap_progress(tx, kind, version + RECHECK_SUFFIX, 0)
+    else:
+        mapping_versions.set_remap_progress(tx, kind, version, None)
 
 
 async def reread_invalid(context: Context, database: Database) -> None:

@@ -11,9 +11,13 @@ from contextlib import asynccontextmanager
 from pathlib import Path
 
 import pytest
+from msgspec.structs import replace
 
 from medmost.domain.record import Side
+from medmost.features.daily_work.status.collect import current_status
+from medmost.features.daily_work.status.schemas import is_in_sync
 from medmost.mapping import load_mappings
+from medmost.mapping.load import with_in_person_services
 from medmost.store.controls import stages
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.unit_of_work import UnitOfWork
@@ -190,3 +194,52 @@ async def test_running_engine_remaps_in_background(tmp_path: Path) -> None:
         stop.set()
         await engine_task
         assert await env.states("policy") == {"conflict": 5}
+
+
+async def test_withholding_more_does_not_stop_the_writes(tmp_path: Path) -> None:
+    """An upgrade that adds a withheld code would otherwise stop results and bookings for the whole pass."""
+    mapping = load_mappings()["result"]
+    example = {rule.name: rule.example for rule in mapping.rule.fields}
+
+    def put(number: str, code: str) -> None:
+        fields = example | {"document_id": number, "code": code, "policy_number": POLICY["policy_number"]}
+        env.emias.put("result", mapping.write(Side.EMIAS, fields, None))
+
+    async def withhold(*codes: str) -> None:
+        env.context.mappings.update(with_in_person_services({"result": mapping}, codes))
+        assert await check_mapping_versions(env.context, env.database, reads=False) == []
+
+    def copies() -> set[str]:
+        return {env.gosuslugi.doc("result", ref)["Номер документа"] for ref in env.gosuslugi.refs("result")}
+
+    async with memory_env(tmp_path) as env:
+        await withhold()
+        env.emias.put("policy", write(Side.EMIAS, POLICY))
+        await env.link(POLICY["policy_number"])
+        put("shown", "A09.05.001")
+        await env.synchronize()
+        await env.database.write(lambda tx: stages.set_paused(tx, "result", True))
+        put("queued", "A09.05.001")
+        await env.synchronize()
+        await env.database.write(lambda tx: stages.set_paused(tx, "result", False))
+
+        await withhold("A09.05.001")
+        await remap.remap_next_batch(env.context, env.database)  # the invalid records
+        assert not (await env.database.read(stages.stages)).read_again
+        put("new", "A09.05.002")
+        await env.synchronize()
+        assert copies() == {"shown", "new"}
+        status = await current_status(env.engine)
+        assert (status.kinds["result"].rechecking, is_in_sync(status)) == (True, False)
+
+        # This change alone would affect only invalid records, but it must not cancel the unfinished pass.
+        (value,) = (field for field in mapping.rule.fields if field.name == "status")
+        fields = (
+            replace(field, required=False) if field is value else field for field in mapping.rule.fields
+        )
+        mapping = mapping.with_rule(replace(mapping.rule, fields=tuple(fields)))
+        await withhold("A09.05.001")
+        await remap.remap_all(env.context, env.database)
+        await env.synchronize()
+        assert copies() == {"new"}
+        assert not (await current_status(env.engine)).kinds["result"].rechecking

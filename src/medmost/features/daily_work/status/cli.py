@@ -67,6 +67,7 @@ def print_status(result: Status) -> None:
         )
     out.print(rows)
     _print_excluded(result)
+    _print_background_work(result)
     waiting = format_counts(
         {name: getattr(result.deliveries, name) for name in DELIVERIES}, DELIVERY_COUNT_LABELS
     )
@@ -109,6 +110,12 @@ def _print_excluded(result: Status) -> None:
             "The records of newly connected clinics are still being queued: {kinds}. "
             "If the service is stopped, run medmost sync"
         )
+        print_localized(message.format(kinds=", ".join(kinds)), style="yellow")
+
+
+def _print_background_work(result: Status) -> None:
+    if kinds := [display_name(name) for name, counts in result.kinds.items() if counts.rechecking]:
+        message = _("Stored records are being checked after an upgrade or a change of the mapping: {kinds}")
         print_localized(message.format(kinds=", ".join(kinds)), style="yellow")
     for counts in result.kinds.values():
         if counts.reviewed is not None:

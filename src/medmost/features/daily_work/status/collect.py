@@ -113,6 +113,7 @@ def kinds_status(
             brake=safety_stop,
             paused=paused,
             read_again=kind in stages.read_again,
+            rechecking=kind in stages.rechecking,
             named=_refs_by_state(tx, kind, by_state) if with_refs else {},
             not_connected=not_connected.value,
             not_connected_margin=not_connected.margin,

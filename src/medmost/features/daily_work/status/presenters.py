@@ -188,7 +188,7 @@ def build_overview(
 def _is_everything_in_sync(status: Status) -> bool:
     """Return whether every kind has been polled recently, and nothing is held, queued or left to do."""
     has_work = status.tasks.open or status.tasks.waiting or any(structs.astuple(status.deliveries))
-    is_scanning = any(kind.connecting or kind.reviewed is not None for kind in status.kinds.values())
+    is_scanning = any(kind.is_scanning for kind in status.kinds.values())
     return not (has_work or is_scanning) and all(
         kind.level == _exchanged(kind) and kind.freshness_seconds is not None and not kind.stale
         for kind in status.kinds.values()

@@ -50,6 +50,7 @@ class KindStatus(Struct, kw_only=True):
     `withheld` whose clinic is not connected. If `not_connected_margin` is not 0, that number is an estimate
     with this likely error. `connecting` means that `withheld` may still include a connected clinic's records.
     `reviewed` is the number of `pairs` that an unfinished review after an upgrade has checked.
+    `rechecking` means that a changed mapping is being applied to the stored records, while writes continue.
     """
 
     stage: str
@@ -76,6 +77,12 @@ class KindStatus(Struct, kw_only=True):
     not_connected_margin: int = 0
     connecting: bool = False
     reviewed: int | None = None
+    rechecking: bool = False
+
+    @property
+    def is_scanning(self) -> bool:
+        """Whether a background pass may still change the counts."""
+        return self.connecting or self.rechecking or self.reviewed is not None
 
 
 class Deliveries(Struct, kw_only=True):
@@ -171,7 +178,7 @@ def is_in_sync(status: Status) -> bool:
     Conflicts, invalid records and foreign records are ignored, because they are expected to wait for an
     operator.
     """
-    if any(kind.connecting or kind.reviewed is not None for kind in status.kinds.values()):
+    if any(kind.is_scanning for kind in status.kinds.values()):
         return False
     no_deliveries = not any(structs.astuple(status.deliveries))
     return no_deliveries and not any(

@@ -11,7 +11,7 @@ from functools import partial
 from typing import IO, Final
 
 from medmost.domain.limits import MAX_ROW_CHARACTERS, MAX_TABLE_ROWS, MB
-from medmost.files.garbled_text import garbled_line
+from medmost.files.garbled_text import garbled_line, is_dos_text
 from medmost.files.table_errors import GARBLED, TableError, no_table, too_many_rows
 from medmost.translation import gettext as _
 
@@ -59,11 +59,14 @@ def _encoding(open_file: Opener) -> str:
     if controls <= max(1, _CONTROLS_OF_TEXT * len(sample)):
         sample = cleaned  # for a few stray ones, chardet would take a short text for binary data
     # Many short texts in Windows-1251, such as «мг», are plausible in the DOS code page too.
-    encodings = (*_ENCODINGS, "cp866") if garbled_line(sample.decode("cp1251", "replace")) else _ENCODINGS
+    encodings = (*_ENCODINGS, "cp866") if garbled_line(sample, "cp1251") else _ENCODINGS
     detected = chardet.detect(sample, max_bytes=MB, include_encodings=encodings, no_match_encoding="cp1251")
     if (encoding := detected["encoding"]) is None:
         raise no_table()
-    if not encoding.lower().startswith("utf") and (line := garbled_line(sample.decode(encoding, "replace"))):
+    if encoding.lower().startswith("utf"):
+        return encoding
+    encoding = "cp866" if is_dos_text(sample) else encoding
+    if line := garbled_line(sample, encoding):
         raise TableError(GARBLED, skipped_lines + line)
     return encoding
 

@@ -13,38 +13,78 @@ _CERTAIN: Final = re.compile(
     r"(?<!\w)[ЂЃѓЉЊЌЋЏђљњќћџЅѕ‚†‡€‰][а-я]{2}"  # a capital letter of the Mac or ISO code page
     r'|(?:^|[;,\t|"])[„‘’“”™›‹][а-я]{2}(?![^;\t|]*[’“”›‘])'  # the same, as a quote that is never closed
 )
-_LIKELY_SIGNS: Final = (
-    # Characters that stand for Russian letters of the Mac, DOS or ISO code page.
-    r"[ЂЃѓЉЊЌЋЏђљњќћџЈ\u2500-\u2593]|[¤¦¬ЅѕјґҐ][А-я]|[А-я][¤¦¬ЅѕјґҐЄЇЎ]|®[Ѐ-ӿ]|(?<![А-я])\xad",
-    r'(?:^|[;,\t|"])[…•–—][Ѐ-ӿ]{2}|[°±¶іє][Р-Я][Р-п]{2}',
-    # Capital letters in the wrong places.
-    r"\b[а-я]+[ЯЮЁ](?![А-Я])|\b[а-я]+[А-Я]{5}|\b[а-я]+[А-Я]{3,} [А-Я]{5}",
-    r"[А-Я]{2}[а-я]{1,2}[А-Я]{2}|[А-Я]{3}[а-я]{2}[А-Я]",
-    # Impossible spelling.
-    r"(?i:(?<![\w(])[ъьы][а-я]|[бвгджзк-нп-тф-щ]й[а-я]|[аеиоуыэюяй][ъыь]|ъ[а-джзи-э]|щ[бвгджзй-мпстх-щ]|[жш]ы|йй)",
-    # UTF-8.
-    r"(?:[РС][^\x00-\x7fА-яЁё«»\xa0]){2}|[РС][°µЅѕё»][РС]",
+_LIKELY: Final = re.compile(
+    r"[ЂЃѓЉЊЌЋЏђљњќћџЈ‚\u2500-\u2593]"  # Russian letters of the Mac, DOS or ISO code page
+    r'|(?:^|[;,\t|"])[…•–—][Ѐ-ӿ]{2}|\b[а-я]+[ЯЮЁ](?![А-Я])'  # the Mac code page differs in few letters
+    r"|(?:[РС][^\x00-\x7fА-яЁё«»\xa0]){2}|[РС][°µЅѕё»][РС]"  # UTF-8
 )
-_LIKELY: Final = re.compile("|".join(_LIKELY_SIGNS))
+_POSSIBLE_SIGNS: Final = (
+    _LIKELY.pattern,
+    r"[¤¦¬ЅѕјґҐ][А-я]|[А-я][¤¦¬ЅѕјґҐЄЇЎ]|®[Ѐ-ӿ]|(?<![А-я])\xad",
+    r"[°±¶·ієїё][Р-Я][Р-п]{2}",
+    # Capital letters in the wrong places.
+    r"\b[а-я]+[А-Я]{5}|\b[а-я]+[А-Я]{3,} [А-Я]{5}",
+    r"[Р-Я]{2}[а-п]{1,2}[Р-Я]{2}|[Р-Я]{3}[а-п]{2}[Р-Я]",
+    # Spelling that is impossible in Russian.
+    r"(?i:(?<![\w(])[ъьы][а-я]|[бвгджзк-нп-тф-щ]й[а-я]|[аеиоуыэюяй][ъыь]|ъ[а-джзи-э]|щ[бвгджзй-мпстх-щ]|[жш]ы|йй)",
+)
+_POSSIBLE: Final = re.compile("|".join(_POSSIBLE_SIGNS))
+"""Signs that names such as «Неъматов» have too, so they count only if another code page fits better."""
 _MAX_LIKELY_SHARE: Final = 0.1
 """The share of Russian lines that may look garbled, because typos and abbreviations do too."""
-_RUSSIAN_TEXT: Final = re.compile(r"[ -~\sА-яЁё№«»]*")
+_SMALL_LEAD: Final = 0.02
+_CLEAR_LEAD: Final = 0.1
+"""The lead of another code page in chardet's confidence that needs no sign, if the text has a long word."""
+_LONG_WORD: Final = 5
+_MAX_WORDS: Final = 1000
+_RUSSIAN_TEXT: Final = re.compile(r"[ -~\sА-яЁё№«»–—]*")
+_RARE_IN_WINDOWS: Final = re.compile(r"[ЂЃѓЉЊЌЋЏђљњќћџЈ¤¦¬†‡‹›]|„(?!.*[“”])|(?<!\w)[®\xad]|Ґ(?![а-я]{3})")
+_NAME: Final = re.compile(r"\b[А-ЯЁІЇЄҐЎ][а-яёіїєґў]{2,}\b|\b[ІЇЄ]\.")
+_CODE_PAGES: Final = ("cp1251", "cp866", "mac_cyrillic", "koi8_r", "iso8859_5")
 _MISREAD_AS: Final = ("cp1251", "cp866", "cp1252")
-_SAVED_AS: Final = ("utf-8", "cp1251", "cp866", "mac_cyrillic", "koi8_r", "iso8859_5")
+_SAVED_AS: Final = ("utf-8", *_CODE_PAGES, "cp855")
 
 
-def garbled_line(text: str) -> int | None:
+def garbled_line(sample: bytes, code_page: str) -> int | None:
     """Return the number of a line which shows that a file's code page is another one, or None."""
+    text = sample.decode(code_page, "replace")
     lines = {number: line for number, line in enumerate(text.splitlines(), 1) if not line.isascii()}
-    likely = [number for number, line in lines.items() if _LIKELY.search(line)]
+    if not lines:
+        return None
+    words = list(dict.fromkeys(re.findall(rb"[\x80-\xff]+", sample)))[:_MAX_WORDS]
+    lead = max(_fit(words, other) for other in _CODE_PAGES) - _fit(words, code_page)
+    if lead > _CLEAR_LEAD and max(map(len, words)) >= _LONG_WORD:
+        return next(iter(lines))
+    signs = _POSSIBLE if lead > _SMALL_LEAD else _LIKELY
+    likely = [number for number, line in lines.items() if signs.search(line)]
     if len(likely) > _MAX_LIKELY_SHARE * len(lines):
         return likely[0]
     return next((number for number, line in lines.items() if _CERTAIN.search(line)), None)
 
 
+def _fit(words: list[bytes], code_page: str) -> float:
+    """Return how much the words resemble Russian in a code page. Ignore case, which chardet overrates."""
+    import chardet  # slow to import
+
+    lowered = b" ".join(words).decode(code_page, "replace").lower().encode("cp1251", "replace")
+    if lowered.isascii():
+        return 0.0
+    return chardet.detect(lowered, include_encodings=["cp1251"], no_match_encoding="cp1251")["confidence"]
+
+
+def is_dos_text(sample: bytes) -> bool:
+    """Return whether a text is Russian only in the DOS code page. «Да» or «мл» is too short for chardet."""
+    text = sample.decode("cp1251", "replace")
+    is_russian = _RUSSIAN_TEXT.fullmatch(sample.decode("cp866"))
+    return bool(is_russian and _RARE_IN_WINDOWS.search(text) and not _CERTAIN.search(text))
+
+
 def has_foreign_letter(text: str) -> bool:
-    """Return whether a text has a letter outside the Russian and Latin alphabets."""
-    letters = filter(str.isalpha, re.sub("[ -~А-яЁёªº]", "", text))
+    """Return whether a text has a letter outside the Russian and Latin alphabets, as garbled text does.
+
+    Ukrainian names are exempt, and so are the letters of Tatar, which none of the code pages has.
+    """
+    letters = filter(str.isalpha, re.sub("[ -~А-яЁёªºҒ-ӿ]", "", _NAME.sub("", text)))
     return any("LATIN" not in unicodedata.name(letter, "") for letter in letters)
 
 

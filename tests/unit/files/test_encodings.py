@@ -28,6 +28,21 @@ def test_table_with_one_row_is_read(encoding: str) -> None:
     assert decoded("code;title\n17;\x00да".encode(encoding)) == "code;title\n17; да"
 
 
+@pytest.mark.parametrize(
+    "text",
+    ["Неъматов", "ЫДЫРЫСОВ НУРЛАН", "Жылдыз Асанова", "Ґудзь Ігор", "СПбГБУЗ", "Энджерикс®В", "001/у", "‰"],
+)
+def test_name_that_only_looks_garbled_is_read(text: str) -> None:
+    for rows in (1, 30):
+        table = "code;title\n" + f"17;{text}\n" * rows
+        assert decoded(table.encode("cp1251")) == table
+
+
+@pytest.mark.parametrize("text", ["Да", "Ж", "мл", "ммоль/л", "УЗИ", "Общий анализ"])
+def test_dos_table_with_one_row_is_read(text: str) -> None:
+    assert decoded(f"code;title\n17;{text}".encode("cp866")) == f"code;title\n17;{text}"
+
+
 @pytest.mark.parametrize("text", ["o", "1;2\n3;4\n", "[[]]", "1;№\n", "1;°\n"])
 def test_text_without_words_is_read(text: str) -> None:
     assert decoded(text.encode("cp1251")) == decoded(text.encode()) == text
@@ -44,7 +59,7 @@ def test_typo_does_not_reject_a_file() -> None:
 
 
 @pytest.mark.parametrize("encoding", OTHER_ENCODINGS)
-@pytest.mark.parametrize("title", ["Общий анализ крови", "Холестерин общий", "Урология"])
+@pytest.mark.parametrize("title", ["Общий анализ крови", "Холестерин общий", "Урология", "Свободно"])
 def test_garbled_title_is_rejected(encoding: str, title: str) -> None:
     with pytest.raises(TableError, match="garbled") as error:
         decoded(f"code;title\n17;{title}\n".encode(encoding))
@@ -57,7 +72,7 @@ def test_one_garbled_header_rejects_a_file() -> None:
         decoded(("consent;Статус\n" + "да;отозвано\n" * 50).encode("mac_cyrillic"))
 
 
-@pytest.mark.parametrize("encoding", [*OTHER_ENCODINGS, "cp866"])
+@pytest.mark.parametrize("encoding", [*OTHER_ENCODINGS, "cp866", "cp855"])
 def test_refusal_is_never_a_consent(tmp_path: Path, encoding: str) -> None:
     file = tmp_path / "list.csv"
     for refusal in REFUSALS:
@@ -82,6 +97,17 @@ def test_consent_that_was_garbled_before_it_was_saved_is_rejected_with_the_cause
     assert "wrong encoding" in error.value.en
 
 
-@pytest.mark.parametrize("text", ["ДА", "Не возражаю", "Возражений нет", "Вне очереди, № 17", "José, Nº 17"])
+@pytest.mark.parametrize(
+    "text",
+    [
+        "ДА",
+        "Не возражаю",
+        "Возражений нет",
+        "Вне очереди, № 17",
+        "José, Nº 17",
+        "Подписала мать, Гыйззәтуллина Ә.",
+        "Бланк 5, Їжакевич Є.",
+    ],
+)
 def test_ordinary_consent_is_not_garbled(text: str) -> None:
     assert is_consent({"text": text})

@@ -8,8 +8,11 @@ a read, so the review always ends.
 
 from __future__ import annotations
 
+import time
 from functools import partial
 from typing import Final, NamedTuple
+
+import structlog
 
 from medmost.domain.errors import MedmostError, Unusable
 from medmost.domain.marks import RESULT
@@ -36,8 +39,10 @@ from medmost.systems.http.limits import request_purpose
 from medmost.systems.isolation import attempt
 from medmost.systems.retries import with_retries
 from medmost.upgrades.result_scan import ACTION, has_copy_without_values, scan_page
+from medmost.upgrades.runner import LOG_SECONDS
 from medmost.upgrades.specimen_notes import remove_notes
 
+log = structlog.get_logger()
 PAUSE_SECONDS: Final = 0.1
 """The time between two pages, in which the process's other writes do not wait."""
 SCAN_POLL_SECONDS: Final = 1.0
@@ -73,6 +78,7 @@ class ResultReview:
         self._verification = verification
         self._is_scanning = True
         self._is_reading = False
+        self._logged_at: float | None = None
 
     def scan_delay(self) -> float | None:
         return PAUSE_SECONDS if self._is_scanning else None
@@ -83,12 +89,22 @@ class ResultReview:
         return SCAN_POLL_SECONDS if self._is_scanning else None
 
     async def scan_page(self) -> bool:
-        is_pending = await self._database.read(result_review.position) is not None
-        self._is_scanning = is_pending and RESULT in self._context.mappings
+        position = await self._database.read(result_review.position)
+        self._is_scanning = position is not None and RESULT in self._context.mappings
+        self._log_progress(position.scanned if position else 0)
         if self._is_scanning:
             await self._database.write(partial(scan_page, context=self._context))
             self._poller.wakeup.notify("deliver.gosuslugi")
         return self._is_scanning
+
+    def _log_progress(self, scanned: int) -> None:
+        if not self._is_scanning:
+            if self._logged_at is not None:
+                log.info("the scan of stored results has finished")
+            self._logged_at = None
+        elif self._logged_at is None or time.monotonic() - self._logged_at >= LOG_SECONDS:
+            self._logged_at = time.monotonic()
+            log.info("scanning stored results after the upgrade", scanned=scanned)
 
     async def read_page(self) -> bool:
         with self._verification.within_share():

@@ -8,6 +8,7 @@ from typing import Final
 
 import structlog
 
+from medmost.store.controls import upgrade_steps
 from medmost.store.database import Database
 from medmost.store.records import pairs
 from medmost.store.transaction import Transaction, lock_exclusive
@@ -34,7 +35,9 @@ class Upgrade:
 
     async def run_before_start(self) -> None:
         """Finish the steps that the main path relies on."""
-        for step in await self._database.read(steps.pending):
+        if pending := await self._database.read(steps.pending):
+            await self._database.write(partial(upgrade_steps.announce, settings=[s.setting for s in pending]))
+        for step in pending:
             while step.delays_start and await self._run(step):
                 continue
 

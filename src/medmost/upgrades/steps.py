@@ -20,7 +20,7 @@ class Step:
     """A conversion that runs once, in batches, and needs no request."""
 
     setting: str
-    """The name of the setting that stores the position, or `DONE`. It must never change."""
+    """The setting with the position, or `DONE`. Its name starts with `upgrade.`, and never changes."""
     convert: Callable[[Transaction, Context, int], int | None]
     """Convert one batch after a position, which starts at 0. Return the next position, or None at the end.
 

@@ -13,13 +13,18 @@ import pytest
 from structlog.testing import capture_logs
 
 from medmost.domain import routes
+from medmost.domain.record import Side
 from medmost.domain.routes import Route, RouteName, Streak
+from medmost.features.daily_work.status.cli import print_status
+from medmost.features.daily_work.status.collect import current_status
 from medmost.server import jobs
 from medmost.server.run import operation_runner
 from medmost.store import settings
+from medmost.store.controls import result_review
 from medmost.store.history import streaks
 from medmost.sync.engine.roles import ALL
 from medmost.upgrades import indexes, runner, steps
+from medmost.upgrades.result_review import ResultReview
 from medmost.upgrades.runner import Upgrade
 from medmost.upgrades.steps import Step
 from support.console.server import console_env
@@ -57,6 +62,26 @@ async def test_only_the_steps_that_the_main_path_needs_delay_the_start(tmp_path,
         ("1/3", "100%"),
         ("1/3", None),
     ]
+
+
+async def test_status_counts_every_unfinished_step(tmp_path, capsys):
+    async with memory_env(tmp_path) as env:
+        upgrade = Upgrade(env.context, env.database)
+        await upgrade.run_before_start()
+        print_status(await current_status(env.engine))
+        assert str(sum(not step.delays_start for step in steps.STEPS)) in capsys.readouterr().out
+        assert (await current_status(env.engine)).upgrade_steps == len(await env.database.read(steps.pending))
+        await upgrade.run_all()
+        assert (await current_status(env.engine)).upgrade_steps == 0
+
+
+async def test_scan_of_results_logs_its_progress(tmp_path):
+    async with memory_env(tmp_path) as env:
+        await env.database.write(partial(settings.set_setting, name=result_review.SETTING, value="{}"))
+        review = ResultReview(env.engine.pollers[Side.EMIAS], None, env.gosuslugi)
+        with capture_logs() as logged:
+            assert [await review.scan_page() for _ in range(4)] == [True, True, False, False]
+    assert [line.get("scanned") for line in logged] == [0, None]
 
 
 async def test_step_that_another_process_has_finished_is_not_repeated(tmp_path, monkeypatch):

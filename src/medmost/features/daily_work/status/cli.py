@@ -114,6 +114,9 @@ def _print_excluded(result: Status) -> None:
 
 
 def _print_background_work(result: Status) -> None:
+    if result.upgrade_steps:
+        message = _("Stored data is being converted after the upgrade. Steps left: {count}")
+        print_localized(message.format(count=result.upgrade_steps), style="yellow")
     if kinds := [display_name(name) for name, counts in result.kinds.items() if counts.rechecking]:
         message = _("Stored records are being checked after an upgrade or a change of the mapping: {kinds}")
         print_localized(message.format(kinds=", ".join(kinds)), style="yellow")

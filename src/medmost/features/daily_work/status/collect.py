@@ -37,6 +37,7 @@ from medmost.store.controls import (
     hold_scopes,
     result_review,
     safety_stops,
+    upgrade_steps,
 )
 from medmost.store.controls import stages as kind_stages
 from medmost.store.database import Reader, reading_on
@@ -287,6 +288,7 @@ def stored_status(
         "drift": drift_status(tx),
         "deliveries": Deliveries(**deliveries.pending(tx)),
         "decided_conflicts": conflicts.decided_count(tx),
+        "upgrade_steps": upgrade_steps.count_unfinished(tx),
         "paused": paused,
         "rate_limited": rate_limited,
         "oldest_delivery_seconds": _oldest_delivery_age(tx, now),

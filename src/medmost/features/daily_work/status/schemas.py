@@ -167,6 +167,7 @@ class Status(Struct, kw_only=True):
     stale_lists: list[StaleListStatus] = []
     stalled_routes: list[StalledRoute] = []
     template_errors: list[TemplateFailure] = []
+    upgrade_steps: int = 0  # the unfinished ones
     channels: list[str] = []  # the federal services in use
     channels_without_address: list[str] = []
     channel_activity: dict[str, ChannelActivity] = {}

@@ -14,6 +14,14 @@ HIV_CODES: Final = (
     *("1126473", "1126481", "1126499", "1127869", "1134865", "1167162", "1170307"),
 )
 """The HIV services of dictionary 11.1070, and the HIV tests that dictionary 11.1080 assigns to no service."""
+ASSIGNED_HIV_CODES: Final = (
+    *("1047109", "1047117", "1047125", "1047133", "1047141", "1047158", "1047166", "1047174"),
+    *("1136712", "1136720", "1148055", "1162429", "1167204"),
+    *("5017-9", "5018-7", "9836-8", "18396-2", "20447-9", "23876-6", "25835-0", "29893-5"),
+    *("30361-0", "31201-7", "34699-9", "40733-8", "41290-8", "48023-6", "56888-1", "58900-2"),
+    *("62469-2", "69353-1", "69354-9", "69668-2", "77369-7", "80203-3"),
+)
+"""The tests and LOINC codes that dictionary 11.1080 assigns to them. They apply even if it is not loaded."""
 _LOOKALIKES: Final = str.maketrans(
     "АВЕКМНОРСТУХІΑΒΗΙUL_\N{ZERO WIDTH SPACE}",
     "ABEKMHOPCTYXIABHIИI  ",

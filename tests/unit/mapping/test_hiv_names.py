@@ -5,8 +5,9 @@ from __future__ import annotations
 import pytest
 
 from medmost.config import load_config
-from medmost.domain.hiv_names import HIV_CODES, names_hiv
+from medmost.domain.hiv_names import ASSIGNED_HIV_CODES, HIV_CODES, names_hiv
 from medmost.domain.record import Side
+from medmost.features.federal.documents.dictionaries.own_codes import OwnCodes
 from medmost.features.federal.documents.dictionaries.readers import read_dictionaries
 from medmost.mapping.load import with_in_person_services
 from medmost.mapping.restrictions import ASSIGNING_DICTIONARIES, CodeList, assigned_codes
@@ -206,8 +207,20 @@ async def test_title_of_a_larger_report_does_not_withhold_one_of_its_values(tmp_
 def test_official_names_match_exactly_for_the_tests_that_the_list_withholds() -> None:
     files = [SHARED / "nsi" / f"{oid}.csv" for oid in ASSIGNING_DICTIONARIES]
     tables = {table.oid: table for table in read_dictionaries(files)}
-    withheld = CodeList([*HIV_CODES, *assigned_codes(HIV_CODES, tables)])
+    assert set(assigned_codes(HIV_CODES, tables)) <= {*HIV_CODES, *ASSIGNED_HIV_CODES}
+    withheld = CodeList([*HIV_CODES, *ASSIGNED_HIV_CODES])
     for table in tables.values():
         columns = ("FULLNAME", "SHORTNAME", "ENGLISHNAME", "NAME", "SYNONYMS")
         named = {code for code in table.codes if names_hiv(table.value(code, name) for name in columns)}
         assert named == set(filter(withheld.includes, table.codes))
+
+
+@pytest.mark.parametrize(
+    ("code", "system"), [("1047125", "urn:oid:1.2.643.5.1.13.13.11.1080"), ("56888-1", "http://loinc.org")]
+)
+async def test_code_of_a_test_withholds_without_a_dictionary(code: str, system: str) -> None:
+    test = {"coding": [{"system": system, "code": code}], "text": "Ag/Ab Combo"}
+    clinic = FhirClinic(patient(), observation(code=test, valueString="обнаружены"), report("Observation/o"))
+    doc = (await clinic.record("result", "r")).doc
+    withheld = OwnCodes().withheld_codes(HIV_CODES, {})
+    assert with_in_person_services(MAPPINGS, withheld)["result"].read(Side.EMIAS, doc).restricted

@@ -41,11 +41,13 @@ pytestmark = pytest.mark.slow
 HIV = "A26.06.049"
 SCREENING = "1047125"
 SCREENING_LOINC = "56888-1"
+NEW_TEST = "1999999"  # only the dictionary knows it
 COLUMNS = ["ID", "FULLNAME", "LOINC", "NMU"]
 DICTIONARIES = {
     TESTS: [
         [SCREENING, "ВИЧ", SCREENING_LOINC, "A26.06.048; А 26.06.049.001"],
         ["1", "Калий", "0", "A09.05"],
+        [NEW_TEST, "ВИЧ", "0", HIV],
     ],
     STUDIES: [["7", "Рентгенография", "", "A06.09.007"]],
 }
@@ -273,7 +275,7 @@ async def test_loading_the_dictionary_withdraws_the_tests_of_a_listed_service(tm
     async with memory_env(tmp_path) as env:
         service = await list_hiv(env, tmp_path, with_dictionaries=False)
         env.emias.put("policy", document("policy", env.emias.side))
-        for code in (SCREENING, "1"):
+        for code in (NEW_TEST, "1"):
             rows = [{"code": code, "name": "Тест", "value": 1}]
             env.emias.put(
                 "result", document("result", env.emias.side) | {"documentId": code, "observations": rows}

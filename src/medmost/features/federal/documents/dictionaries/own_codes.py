@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Final, NamedTuple
 
+from medmost.domain.hiv_names import ASSIGNED_HIV_CODES
 from medmost.features.federal.documents.dictionaries.model import Dictionary
 from medmost.mapping.local_codes import ALL_CLINICS, covers
 from medmost.mapping.restrictions import ASSIGNING_DICTIONARIES, CodeList, assigned_codes, local_code
@@ -72,7 +73,7 @@ class OwnCodes:
         A listed number applies in every code system. A number that only a dictionary assigns does not,
         because a service has many tests, and a laboratory's own numbers could coincide with theirs.
         """
-        official = (*services, *assigned_codes(services, dictionaries))
+        official = (*services, *sorted({*assigned_codes(services, dictionaries), *ASSIGNED_HIV_CODES}))
         listed = CodeList(official)
         entries = [entry for entry in self.entries if entry.dictionary in (SERVICES, *ASSIGNING_DICTIONARIES)]
         local = {local_code(entry.scope, entry.own) for entry in entries if listed.includes(entry.official)}

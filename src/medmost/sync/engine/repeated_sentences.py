@@ -38,7 +38,7 @@ RECOUNT_SECONDS: Final = 3600.0
 RECOUNT_GROWTH: Final = 1.02
 """A share is measured again after that time, or after the number of results has grown by this factor."""
 PAGE_SIZE: Final = 250
-_STATES_WITH_VALUES: Final = (PairState.IN_SYNC, PairState.BEHIND, PairState.WITHHELD)
+_STATES_WITH_VALUES: Final = (PairState.IN_SYNC, PairState.BEHIND, PairState.WITHHELD, PairState.INVALID)
 
 
 class _Count(NamedTuple):
@@ -118,7 +118,7 @@ class RepeatedSentences:
 
     def _clinics(self, tx: Transaction, ids: Iterable[int]) -> dict[int, str]:
         rows = pairs.without_locks(tx, self._context.cipher, ids)
-        return {row.pair.id: owning_clinic(row.pair) for row in rows if row.pair.emias.current is not None}
+        return {row.pair.id: owning_clinic(row.pair) for row in rows if row.pair.emias.has_doc}
 
 
 def _pending_work(tx: Transaction) -> tuple[bool, list[tuple[str, float, float]], list[str]]:

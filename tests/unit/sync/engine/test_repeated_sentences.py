@@ -24,7 +24,8 @@ from support.console.server import app_of
 from support.documents.clinic import CHANNELS, deliver, load_dictionaries, send_documents, sign_all
 from support.documents.fhir_laboratory import laboratory, signed_report
 from support.fakes.remd import Register
-from support.memory.fhir_clinic import MAPPINGS, FhirClinic
+from support.memory.fhir_clinic import MAPPINGS, FhirClinic, ref
+from support.memory.fhir_upgrade import verify
 from support.memory.results import differences, withdraw_consent
 
 pytestmark = pytest.mark.slow
@@ -201,3 +202,18 @@ async def test_documents_are_served_and_not_listed_until_the_confirmation(tmp_pa
         (task,) = await tasks_of(env, tmp_path)
         await run(app_of(env, tmp_path), ConfirmSentence(task.id))
         assert await served_and_listed() == (1, 4)
+
+
+async def test_footer_is_counted_while_its_results_wait_for_a_scope(tmp_path, released) -> None:
+    clinic = clinic_with_footers()
+    server = clinic.server
+    clinic.put({"resourceType": "Encounter", "id": "e"})
+    for name in FOOTERS:
+        clinic.put(server.records["DiagnosticReport"][name] | {"encounter": ref("Encounter/e")})
+    async with clinic.synchronized(tmp_path) as env:
+        server.before = lambda request: server.reject(403, "no") if "/Encounter" in request.url else None
+        await verify(clinic, env, "result")
+        assert await env.states("result") == {"level": 1, "invalid": 3}
+        await upgrade(env, released)
+        assert copies(env) == {"r", *FOOTERS}
+        assert len(await tasks_of(env, tmp_path)) == 1

@@ -18,6 +18,7 @@ from medmost.sync.identity.policy_matching import match_policies
 from medmost.sync.pairs import lost_reports
 from medmost.sync.pairs.authorization import Access, authorize
 from medmost.sync.pairs.context import Context
+from medmost.sync.pairs.kept_copies import keeps_signature
 from medmost.sync.pairs.owners import related_numbers
 from medmost.sync.pairs.policy_changes import expedite_checks
 from medmost.sync.pairs.policy_identity import snapshot
@@ -91,7 +92,9 @@ def _save(work: UnitOfWork, **entry: object) -> None:
 def _loses_documents(work: UnitOfWork, row: PairRow) -> bool:
     if not work.context.declared_kind(row.pair.kind).sole_writer_sides:
         return False
-    if row.pair.emias.restricted or row.pair.awaits_clinic or row.pair.closed:
+    if row.pair.awaits_clinic or row.pair.closed:
+        return True
+    if row.pair.emias.restricted and not keeps_signature(work, row.pair):
         return True
     return (
         row.state is PairState.NO_CONSENT

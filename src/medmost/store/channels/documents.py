@@ -211,6 +211,12 @@ def is_unconfirmed(tx: Transaction, pair: int) -> bool:
     return tx.execute(query, (pair,)).fetchone() is not None
 
 
+def is_signed(tx: Transaction, pair: int) -> bool:
+    """Return whether a record has a document that is signed, but not sent yet."""
+    query = "SELECT 1 FROM document WHERE pair = ? AND state || '' = 'signed' LIMIT 1"
+    return tx.execute(query, (pair,)).fetchone() is not None
+
+
 def of_pair(tx: Transaction, cipher: Cipher, pair: int) -> list[StoredDocument]:
     """Return all documents of a record, oldest first."""
     return _read(tx, cipher, "WHERE pair = ? ORDER BY version, id", (pair,))

@@ -13,6 +13,7 @@ from typing import Final, NamedTuple
 from medmost.domain.marks import RESULT
 from medmost.domain.record import Side
 from medmost.domain.states import PairState
+from medmost.store.channels import documents
 from medmost.store.controls import mapping_versions, result_review
 from medmost.store.database import Database
 from medmost.store.records import pairs, sentences
@@ -80,7 +81,7 @@ class RepeatedSentences:
         ids = take_page(tx)
         work = UnitOfWork(tx, self._context, "result.sentences")
         for row in work.open_pairs(ids):
-            if row.pair.keeps_copy:
+            if row.pair.keeps_copy or documents.is_signed(tx, row.pair.id):
                 replan(work, row)
         finish(work)
         return bool(ids)

@@ -1,7 +1,8 @@
 """Keep the copy of a result that only a laboratory's footer withholds (rule: footers-keep-copies).
 
 Such a result is restricted like any other, so nothing new is sent. Only its copy is not withdrawn, while the
-sentence has yet to be counted (`sync.engine.repeated_sentences`) or awaits an operator's decision.
+sentence has yet to be counted (`sync.engine.repeated_sentences`) or awaits an operator's decision. A
+document that is signed but not sent stays for the same time, so that its doctor need not sign again.
 """
 
 from __future__ import annotations
@@ -18,6 +19,7 @@ from medmost.domain.states import Presence
 from medmost.domain.summaries import can_mislead, is_cancelled
 from medmost.domain.visibility import is_outdated
 from medmost.mapping.restrictions import read_copy, sentences_in
+from medmost.store.channels import documents
 from medmost.store.records import sentences
 from medmost.store.records.clinics import CLINIC_FIELD
 from medmost.store.records.sentences import Entry
@@ -59,10 +61,18 @@ def update_kept_copy(work: WorkingSet, pair: Pair) -> bool:
     }
     is_undecided = all(added_at[id_] is not None or is_confirmed.get(id_) is False for id_ in ids)
     pair.keeps_copy = bool(ids) and has_copy and is_undecided and _is_copy_true(work.context, pair, reading)
-    new = {id_: Entry(id_, int(reading is not None), int(pair.keeps_copy), added_at[id_]) for id_ in ids}
+    is_kept = pair.keeps_copy or (bool(ids) and is_undecided and documents.is_signed(work.tx, pair.id))
+    new = {id_: Entry(id_, int(reading is not None), int(is_kept), added_at[id_]) for id_ in ids}
     if new != stored:
         sentences.replace_entries(work.tx, pair.id, new.values())
     return pair.keeps_copy != was_kept
+
+
+def keeps_signature(work: WorkingSet, pair: Pair) -> bool:
+    """Return whether a restricted result has a signed document that awaits a decision about its sentences."""
+    if not (pair.sentences and documents.is_signed(work.tx, pair.id)):
+        return False
+    return any(entry.keeps_copy for entry in sentences.entries(work.tx, pair.id).values())
 
 
 def _reading(context: Context, pair: Pair) -> Reading | None:

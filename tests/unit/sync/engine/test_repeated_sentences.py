@@ -15,13 +15,23 @@ from medmost.mapping.load import with_in_person_services
 from medmost.operations.rights import Right
 from medmost.operations.viewer import Viewer, viewed_by
 from medmost.store import settings
+from medmost.store.channels import documents
 from medmost.store.controls import result_review, safety_stops
 from medmost.sync.engine import repeated_sentences
 from medmost.sync.engine.repeated_sentences import RepeatedSentences
 from medmost.sync.remapping.mapping_versions import check_mapping_versions
 from medmost.upgrades.result_scan import scan_page
 from support.console.server import app_of
-from support.documents.clinic import CHANNELS, deliver, load_dictionaries, send_documents, sign_all
+from support.documents.clinic import (
+    CHANNELS,
+    deliver,
+    load_dictionaries,
+    send_documents,
+    sign,
+    sign_all,
+    signature,
+    waiting,
+)
 from support.documents.fhir_laboratory import laboratory, signed_report
 from support.fakes.remd import Register
 from support.memory.fhir_clinic import MAPPINGS, FhirClinic, ref
@@ -217,3 +227,32 @@ async def test_footer_is_counted_while_its_results_wait_for_a_scope(tmp_path, re
         await upgrade(env, released)
         assert copies(env) == {"r", *FOOTERS}
         assert len(await tasks_of(env, tmp_path)) == 1
+
+
+@pytest.mark.parametrize("verdict", ["listed", "confirmed", "rare"])
+async def test_signature_is_kept_until_the_sentence_is_decided(tmp_path, released, verdict) -> None:
+    register = Register()
+
+    async def prepare(env) -> None:
+        send_documents(env, tmp_path, remd=register.at(tmp_path))
+        register.connect(env)
+        await load_dictionaries(env)
+
+    clinic = clinic_with_footers(2 if verdict == "rare" else 3)
+    async with clinic.synchronized(tmp_path, prepare, channels=CHANNELS) as env:
+        for document in await waiting(env):
+            await sign(env, document, await signature(tmp_path, document.contents.file))
+        await upgrade(env, released)
+        await register.work()
+        assert len(register.received) == 1
+        if verdict == "listed":
+            await check_mapping_versions(env.context, env.database)
+            env.context.mappings.update(with_in_person_services(MAPPINGS, [], [FOOTER]))
+            await check_mapping_versions(env.context, env.database)
+        elif verdict == "confirmed":
+            (task,) = await tasks_of(env, tmp_path)
+            await run(app_of(env, tmp_path), ConfirmSentence(task.id))
+        await settle(env)
+        await register.work()
+        stored = await env.database.read(lambda tx: documents.page(tx, env.context.cipher, after=0, limit=9))
+        assert [document.state for document in stored] == ["registered"] * (4 if verdict == "listed" else 1)

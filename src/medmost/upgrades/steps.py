@@ -10,7 +10,7 @@ from medmost.store import settings
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs import clinics
 from medmost.sync.pairs.context import Context
-from medmost.upgrades import held_pairs, indexes, leftover_values, route_streaks, slot_rows
+from medmost.upgrades import episodes, held_pairs, indexes, leftover_values, route_streaks, slot_rows
 
 DONE: Final = clinics.DONE
 
@@ -35,6 +35,7 @@ STEPS: Final = (
     Step("upgrade.causes", indexes.classify_causes, delays_start=True),
     Step("upgrade.missing_values", held_pairs.adopt_missing_values, delays_start=True),
     Step("upgrade.rejections", held_pairs.reopen_rejections, delays_start=True),
+    Step("upgrade.episodes", episodes.store_time, delays_start=True),
     Step("upgrade.links", held_pairs.review_unchecked_links),
     Step("upgrade.quarantine", held_pairs.reread_quarantined),
     Step("upgrade.different_records", held_pairs.release_different_records),

@@ -127,8 +127,8 @@ def _may_have_changed_unseen(claim: Claim, op: str, polls: FirstPolls) -> bool:
     pair = claim.row.pair
     if op == "delete" or pair.emias.presence != Presence.HERE:
         return False
-    # The name of an order can reveal an HIV test (rule: hiv-by-name).
-    if lacks_order_names(claim.work.context, pair):
+    # The name of an order can reveal an HIV test (rule: hiv-by-name), and an Encounter can have a label.
+    if lacks_order_names(claim.work.context, pair) or polls.predates_episodes(claim.row, op):
         return True
     # The record was read while the clinic's restriction labels were unreadable (rule: unreadable-labels).
     has_waited = op == "create" and claim.delivery.reason == WaitReason.HELD_FIELD

@@ -13,12 +13,15 @@ from medmost.domain.marks import RESULT
 from medmost.domain.reassignment import side_to_delete
 from medmost.domain.record import BOTH, POLICY, Pair, Side
 from medmost.domain.states import Hold, Presence
+from medmost.store import settings
 from medmost.store.controls import mapping_versions
 from medmost.store.records import cursors, pending_reads
 from medmost.store.records.pairs import PairRow
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 
 CATCH_UP_SECONDS = 60.0  # after this time, an unreachable clinic no longer delays the rejection of a booking
+EPISODES_READ_SINCE = "episodes.read_since"
+"""The setting with the time of the upgrade from a release up to 0.11.0."""
 
 
 class FirstPolls:
@@ -100,6 +103,22 @@ class FirstPolls:
         if context.kind(RESULT).channel != "remd":
             return False
         return row.observed_at.get(Side.EMIAS.value, 0.0) < self._results_approved_at <= self._work.now
+
+    def predates_episodes(self, row: PairRow, op: str) -> bool:
+        """Return whether a first copy or a document would rely on a read by a release up to 0.11.0.
+
+        Those releases ignored the labels of a FHIR record's Encounter and Patient.
+        """
+        context = self._work.context
+        if row.pair.kind not in context.normalized_kinds:
+            return False
+        if op != "create" and context.kind(row.pair.kind).channel != "remd":
+            return False
+        return row.observed_at.get(Side.EMIAS.value, 0.0) < self._episodes_read_since <= self._work.now
+
+    @cached_property
+    def _episodes_read_since(self) -> float:
+        return float(settings.setting(self._work.tx, EPISODES_READ_SINCE) or 0)
 
     @cached_property
     def _results_approved_at(self) -> float:

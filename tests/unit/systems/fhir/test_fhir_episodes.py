@@ -8,6 +8,10 @@ import pytest
 
 from medmost.domain.record import Side
 from medmost.features.setup.checks.connectivity import check
+from medmost.systems.fhir.normalize import episodes
+from support.documents.clinic import CHANNELS, deliver, load_dictionaries, send_documents, sign_all
+from support.documents.fhir_laboratory import laboratory, signed_report
+from support.fakes.remd import Register
 from support.memory.fhir import Resource
 from support.memory.fhir_clinic import (
     FILE,
@@ -22,6 +26,7 @@ from support.memory.fhir_clinic import (
     ref,
     report,
 )
+from support.memory.upgrades import run_step
 
 DURING = {"encounter": ref("Encounter/e")}
 NUMBER = {"system": "urn:cases", "value": "7"}
@@ -103,6 +108,43 @@ async def test_deleted_encounter_keeps_its_record_withheld(tmp_path, record: Res
         assert await is_restricted(clinic)
         clinic.put(encounter())
         assert not await is_restricted(clinic)
+
+
+@pytest.mark.parametrize(("code", "count"), [("N", 1), ("V", 0)])
+async def test_document_of_an_earlier_release_is_checked_before_it_is_sent(tmp_path, code, count) -> None:
+    register = Register()
+
+    async def prepare(app) -> None:
+        send_documents(app, tmp_path, remd=register.at(tmp_path))
+        register.connect(app)
+        await load_dictionaries(app)
+
+    clinic = laboratory()
+    clinic.put(encounter(**label(code)), signed_report("Observation/o", **DURING))
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(episodes, "encounter_queries", lambda *_: ())
+        async with clinic.synchronized(tmp_path, prepare, channels=CHANNELS) as app:
+            patch.undo()
+            app.context.clock.skipped_seconds += 1
+            await run_step(app, "upgrade.episodes")
+            await sign_all(app, tmp_path)
+            await deliver(app)
+            assert len(register.received) == count
+
+
+@pytest.mark.parametrize(("code", "count"), [("N", 1), ("V", 0)])
+async def test_queued_vaccination_of_an_earlier_release_is_checked(tmp_path, code, count) -> None:
+    clinic = FhirClinic(patient(), encounter(**label(code)))
+    async with clinic.synchronized(tmp_path) as app:
+        with pytest.MonkeyPatch.context() as patch:
+            patch.setattr(episodes, "encounter_queries", lambda *_: ())
+            clinic.put(immunization(**DURING))
+            await app.engine.poll_once()
+        app.context.clock.skipped_seconds += 1
+        await run_step(app, "upgrade.episodes")
+        await deliver(app)
+        await app.synchronize()
+        assert len(app.gosuslugi.refs("vaccination")) == count
 
 
 async def test_server_without_encounters_holds_nothing() -> None:

@@ -93,7 +93,7 @@ class GraphLoader:
             if type_ in RESTRICTING_TYPES:
                 await self._load_restricting(graph, group, until)
                 continue
-            if (by == "beneficiary" and not has_coverage) or not await self._is_provided(group[0], until):
+            if (type_ == "Coverage" and not has_coverage) or not await self._is_provided(group[0], until):
                 continue
             try:
                 await self.load_group(graph, group, until)

@@ -19,6 +19,7 @@ from support.memory.fhir_clinic import (
     STANDALONE_FILE,
     FhirClinic,
     coded,
+    coverage,
     immunization,
     observation,
     patient,
@@ -89,6 +90,13 @@ async def test_only_nopat_is_inherited_from_a_patient(resources: list[Resource])
     clinic = FhirClinic(*resources)
     for code in ("R", "V", "NOPAT"):
         clinic.put(patient(**label(code)))
+        assert await is_restricted(clinic) == (code == "NOPAT")
+
+
+async def test_nopat_is_found_through_the_coverage_of_a_policy_number() -> None:
+    clinic = FhirClinic(coverage(), result(subject={"identifier": policy()}))
+    for code in ("V", "NOPAT"):
+        clinic.put(patient(identifier=None, **label(code)))
         assert await is_restricted(clinic) == (code == "NOPAT")
 
 

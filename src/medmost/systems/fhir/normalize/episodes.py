@@ -10,6 +10,7 @@ from collections.abc import Iterable, Iterator
 
 from medmost.domain.record import Doc
 from medmost.systems.fhir.bundles import member
+from medmost.systems.fhir.datatypes import element
 from medmost.systems.fhir.graph import ENCOUNTER, Graph, Lookup, Normalized
 from medmost.systems.fhir.normalize.owners import objects
 from medmost.systems.fhir.normalize.patient import survivor
@@ -35,12 +36,22 @@ def patient_labels(record: Normalized, resource: Doc, graph: Graph) -> list[Doc]
     labels = []
     for reference in objects(resource.get("subject") or resource.get("patient")):
         if (query := query_of(reference, "Patient", graph, graph.systems.get("Patient", ""))) is not None:
-            cards = graph.lookup(query)
+            cards = _cards(query, graph)
             found = [_label_of(card) for old in cards for card in (old, survivor(old, graph) or old)]
             own = [label for label in found if confidentiality([label]) == "NOPAT"]
             record.episodes[query] = own or [_without_label(label) for label in found]
             labels += own
     return labels
+
+
+def _cards(query: Lookup, graph: Graph) -> list[Doc]:
+    """Return the Patients that a query finds. A policy number may be only on their Coverage."""
+    cards = graph.lookup(query)
+    if cards or query.by != "identifiers" or query not in graph.loaded:
+        return cards
+    coverages = graph.lookup(query._replace(type="Coverage"))
+    holders = (graph.resolve(element(entry, "beneficiary"), entry, "Patient") for entry in coverages)
+    return [card for card in holders if card]
 
 
 def encounter_queries(resource: Doc, graph: Graph) -> Iterator[Lookup]:

@@ -20,6 +20,7 @@ from medmost.store.controls import result_review, safety_stops
 from medmost.sync.engine import repeated_sentences
 from medmost.sync.engine.repeated_sentences import RepeatedSentences
 from medmost.sync.remapping.mapping_versions import check_mapping_versions
+from medmost.systems.fhir.identifiers import CLINICS
 from medmost.upgrades.result_scan import scan_page
 from support.console.server import app_of
 from support.documents.clinic import (
@@ -32,9 +33,9 @@ from support.documents.clinic import (
     signature,
     waiting,
 )
-from support.documents.fhir_laboratory import laboratory, signed_report
+from support.documents.fhir_laboratory import hemoglobin, laboratory, signed_report
 from support.fakes.remd import Register
-from support.memory.fhir_clinic import MAPPINGS, FhirClinic, ref
+from support.memory.fhir_clinic import MAPPINGS, OTHER_POLICY, FhirClinic, patient, policy, ref
 from support.memory.fhir_upgrade import verify
 from support.memory.results import differences, withdraw_consent
 
@@ -156,6 +157,7 @@ async def test_copies_stay_and_new_results_wait_for_a_decision(tmp_path, release
     [
         {"conclusion": f"Гемолиз. {FOOTER}"},
         {"conclusion": f"Норма. {FOOTER} {FINDING}"},
+        {"code": {"text": "Биохимия"}},
         {"status": "cancelled"},
         {"status": "entered-in-error"},
         {"meta": {"security": [{"code": "R"}]}},
@@ -256,3 +258,40 @@ async def test_signature_is_kept_until_the_sentence_is_decided(tmp_path, release
         await register.work()
         stored = await env.database.read(lambda tx: documents.page(tx, env.context.cipher, after=0, limit=9))
         assert [document.state for document in stored] == ["registered"] * (4 if verdict == "listed" else 1)
+
+
+@pytest.mark.parametrize("change", ["patient", "value", "encounter"])
+async def test_kept_copy_is_withdrawn_if_a_related_resource_makes_it_wrong(
+    tmp_path, released, change
+) -> None:
+    clinic = clinic_with_footers()
+    records = clinic.server.records
+    clinic.put(patient("other", identifier=[policy(OTHER_POLICY)], birthDate="1950-01-01"))
+    clinic.put(records["DiagnosticReport"]["f0"] | {"encounter": ref("Encounter/e")})
+    async with clinic.synchronized(tmp_path) as env:
+        await upgrade(env, released)
+        assert copies(env) == {"r", *FOOTERS}
+        edits = {
+            "patient": records["DiagnosticReport"]["f0"] | {"subject": ref("Patient/other")},
+            "value": hemoglobin(70) | {"id": "f0"},
+            "encounter": {"resourceType": "Encounter", "id": "e", "meta": {"security": [{"code": "V"}]}},
+        }
+        clinic.put(edits[change])
+        await verify(clinic, env, "result")
+        await settle(env)
+        assert copies(env) == {"r", "f1", "f2"}
+
+
+async def test_each_clinic_is_counted_separately(tmp_path, released) -> None:
+    clinic = clinic_with_footers()
+    identifier = [{"system": CLINICS, "value": "1.2.643.5.1.13.13.12.2.77.99001"}]
+    clinic.put({"resourceType": "Organization", "id": "large", "name": "ГКБ", "identifier": identifier})
+    names = [f"large{number}" for number in range(30)]
+    put(clinic, names[1:], "Норма")
+    put(clinic, names[:1], FOOTER)
+    for name in names:
+        stored = clinic.server.records["DiagnosticReport"][name]
+        clinic.put(stored | {"performer": [ref("Organization/large")]})
+    async with clinic.synchronized(tmp_path) as env:
+        await upgrade(env, released)
+        assert copies(env) == {"r", *FOOTERS, *names[1:]}

@@ -18,8 +18,9 @@ from medmost.features.daily_work.status.collect import current_status
 from medmost.features.daily_work.status.schemas import is_in_sync
 from medmost.mapping import load_mappings
 from medmost.mapping.load import with_in_person_services
-from medmost.store.controls import stages
+from medmost.store.controls import mapping_versions, stages
 from medmost.store.transaction import Transaction
+from medmost.sync.pairs.remap import INVALID_FIRST_SUFFIX
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.sync.remapping import remap
 from medmost.sync.remapping.mapping_versions import approve, check_mapping_versions
@@ -117,6 +118,21 @@ async def test_pair_saved_before_its_batch_is_still_replanned(tmp_path: Path) ->
         assert await env.states("policy") == {"level": 5}
         await remap.remap_all(env.context, env.database)
         assert await env.states("policy") == {"conflict": 5}
+
+
+async def test_valid_pair_behind_the_pass_over_invalid_ones_is_remapped_on_demand(tmp_path: Path) -> None:
+    """Saving it unchanged would mark it as remapped, and the recheck would skip it."""
+    async with with_changed_mapping(tmp_path, "", SWAPPED) as (env, _):
+
+        def load(tx: Transaction) -> None:
+            ids = [row[0] for row in tx.execute("SELECT id FROM pair")]
+            version = env.context.active_remaps["policy"] + INVALID_FIRST_SUFFIX
+            mapping_versions.set_remap_progress(tx, "policy", version, max(ids))
+            work = UnitOfWork(tx, env.context, "test")
+            work.load(ids)
+            assert work.remapped_ids == set(ids)
+
+        await env.database.write(load)
 
 
 async def test_another_task_can_finish_remapping_before_a_batch_starts(

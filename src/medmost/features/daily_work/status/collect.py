@@ -288,7 +288,7 @@ def stored_status(
         "drift": drift_status(tx),
         "deliveries": Deliveries(**deliveries.pending(tx)),
         "decided_conflicts": conflicts.decided_count(tx),
-        "upgrade_steps": upgrade_steps.count_unfinished(tx),
+        "upgrade_steps": upgrade_steps.count_unfinished(tx) if with_refs else 0,  # no page shows it
         "paused": paused,
         "rate_limited": rate_limited,
         "oldest_delivery_seconds": _oldest_delivery_age(tx, now),

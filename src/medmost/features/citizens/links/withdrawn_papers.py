@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from datetime import date, datetime, time
-from typing import Any
+from typing import Any, Final
 
 from medmost.app import App
 from medmost.domain.consent import AGE_SUSPENSIONS, WITHDRAWAL_DAY, Suspension, moscow_date
@@ -12,15 +12,18 @@ from medmost.domain.consent_papers import paper_day, paper_key, papers_of, signi
 from medmost.domain.values import parse
 from medmost.domain.values.moscow_time import MOSCOW
 from medmost.features.citizens.links.families import is_childs_paper
-from medmost.features.citizens.links.row_dates import Row, account_of, cell, withdrawal_day
+from medmost.features.citizens.links.row_dates import Row, account_of, cell, states_withdrawal, withdrawal_day
 from medmost.features.citizens.links.schemas import ImportLinks
 from medmost.features.common.service import append_journal_entry
+from medmost.files.spreadsheets import is_error_value
 from medmost.store.records import ended_consents, links, patients
 from medmost.store.records.links import StoredLink
 from medmost.store.transaction import Transaction, lock_exclusive
 from medmost.sync.commit import review_links
 from medmost.sync.pairs.authorization import expiry_of
 from medmost.sync.pairs.context import Context
+
+_MAX_NOTICE_DAYS: Final = 366
 
 
 def withdraw_links(tx: Transaction, app: App, rows: dict[int, Row], request: ImportLinks) -> dict[int, int]:
@@ -34,7 +37,10 @@ def withdraw_links(tx: Transaction, app: App, rows: dict[int, Row], request: Imp
         lock_exclusive(tx)
     ids = {}
     withdrawn: dict[int, StoredLink] = {}
-    for number, row in rows.items():
+    for number, listed in rows.items():
+        row = _without_placeholder(listed, moscow_date(now))
+        if not states_withdrawal(row):
+            continue
         known = _links_of_patient(tx, context, row)
         for link in known:
             if _is_in_effect(context, link, row) and _is_withdrawn(link, row, known):
@@ -58,6 +64,13 @@ def withdraw_links(tx: Transaction, app: App, rows: dict[int, Row], request: Imp
             tx, app, {"act": "link.withdrawn", "links": sorted(withdrawn), "actor": request.actor}
         )
     return ids
+
+
+def _without_placeholder(row: Row, today: date) -> Row:
+    """Clear a date of withdrawal that means "never", such as 31.12.9999 or the error of a lookup formula."""
+    column = cell(row, "withdrawn_on")
+    is_distant = ((latest_date(column) or today) - today).days > _MAX_NOTICE_DAYS
+    return row | {"withdrawn_on": ""} if is_distant or is_error_value(column) else row
 
 
 def _links_of_patient(tx: Transaction, context: Context, row: Row) -> list[StoredLink]:

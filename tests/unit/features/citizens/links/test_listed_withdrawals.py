@@ -82,6 +82,7 @@ async def test_withdrawal_stops_sending_and_an_old_list_does_not_undo_it(registe
     [
         ("да", ["да;;+"]),
         ("да", ["да;;01.11.2026"]),
+        ("да", ["да;;01.12.2026"]),
         ("№ 17", ["№ 17;;;отозвано"]),
         ("№ 17", ["№ 17 отозвано 01.11.2026"]),
         ("№ 17", ["отозвано"]),
@@ -95,6 +96,15 @@ async def test_withdrawal_in_any_cell_suspends_the_link(
 ) -> None:
     await register.load(before)
     await register.load(*after)
+    assert await register.suspension() is Suspension.WITHDRAWN
+
+
+@pytest.mark.parametrize("placeholder", ["#Н/Д", "#REF!", "31.12.9999"])
+async def test_placeholder_for_the_date_withdraws_nothing(register: Register, placeholder: str) -> None:
+    await register.load("№ 17")
+    assert (await register.load(f"№ 17;;{placeholder}")).refused
+    assert await register.suspension() is None
+    await register.load(f"№ 17;;{placeholder};отозвано")
     assert await register.suspension() is Suspension.WITHDRAWN
 
 

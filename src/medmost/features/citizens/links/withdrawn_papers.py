@@ -115,7 +115,9 @@ def _is_withdrawn(link: StoredLink, row: Row, known: list[StoredLink]) -> bool:
         return True
     # A list keeps its old withdrawals, so this one may have ended an earlier link.
     is_entered_later = day is not None and not signed and day < moscow_date(link.created_at)
-    is_other_document = bool(listed_numbers) or "file" in link.consent
+    # The console stores a `paper`. The report names a link that stays, but only for an imported row.
+    may_precede_entry = "paper" in link.consent.keys() - listed and not (day or row.get("only_withdraws"))
+    is_other_document = bool(listed_numbers) or "file" in link.consent or may_precede_entry
     is_same_text = wording(listed) == wording(link.consent)
     return not _has_withdrawn_before(known) and (is_same_text or not (is_entered_later or is_other_document))
 

@@ -149,6 +149,27 @@ async def test_newer_consent_stays(register: Register, before: str, after: list[
     assert await register.suspension() is None
 
 
+@pytest.mark.parametrize(
+    ("line", "expected"),
+    [
+        ("отказ", None),
+        ("да;01.03.2025;;отозвано", None),
+        ("№ 25;;;отозвано", Suspension.WITHDRAWN),
+        ("отозвано 18.11.2026", Suspension.WITHDRAWN),
+    ],
+)
+async def test_paper_from_the_console_ends_only_by_its_number_or_a_date(
+    register: Register, line: str, expected: Suspension | None
+) -> None:
+    row = {"oid": "1", "policy_number": FIRST, "consent": {"paper": "№ 25"}, "explicit": True}
+    await import_links(register.clinic.app, ImportLinks([row]), lambda *_: None)
+    (rejected,) = (await register.load(line)).refused
+    assert await register.suspension() is expected
+    assert ("is still active" in rejected.en) == (expected is None)
+    await register.load(sheets={"Отзывы": [["Полис"], [FIRST]]})
+    assert await register.suspension() is Suspension.WITHDRAWN
+
+
 async def test_online_consent_stays(register: Register) -> None:
     await register.clinic.link(FIRST, consent={"by": "esia"}, proven=True)
     (rejected,) = (await register.load("отозвано")).refused

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+import re
 from datetime import date, datetime, time
 from typing import Any, Final
 
 from medmost.app import App
 from medmost.domain.consent import AGE_SUSPENSIONS, WITHDRAWAL_DAY, Suspension, moscow_date
 from medmost.domain.consent_dates import latest_date
-from medmost.domain.consent_papers import paper_day, paper_key, papers_of, signing_day, wording
+from medmost.domain.consent_papers import TEXT_KEYS, paper_day, paper_key, papers_of, signing_day, wording
 from medmost.domain.values import parse
 from medmost.domain.values.moscow_time import MOSCOW
 from medmost.features.citizens.links.families import is_childs_paper
@@ -24,6 +25,9 @@ from medmost.sync.pairs.authorization import expiry_of
 from medmost.sync.pairs.context import Context
 
 _MAX_NOTICE_DAYS: Final = 366
+_STATEMENT: Final = re.compile(
+    r"\b(отозв\w+|отзыв)\W+(?:по )?(?:заявлени\w+|вх\w*)\W*№\s*\d+(?: от\b)?", re.IGNORECASE
+)
 
 
 def withdraw_links(tx: Transaction, app: App, rows: dict[int, Row], request: ImportLinks) -> dict[int, int]:
@@ -38,7 +42,7 @@ def withdraw_links(tx: Transaction, app: App, rows: dict[int, Row], request: Imp
     ids = {}
     withdrawn: dict[int, StoredLink] = {}
     for number, listed in rows.items():
-        row = _without_placeholder(listed, moscow_date(now))
+        row = _without_statement(_without_placeholder(listed, moscow_date(now)))
         if not states_withdrawal(row):
             continue
         known = _links_of_patient(tx, context, row)
@@ -71,6 +75,13 @@ def _without_placeholder(row: Row, today: date) -> Row:
     column = cell(row, "withdrawn_on")
     is_distant = ((latest_date(column) or today) - today).days > _MAX_NOTICE_DAYS
     return row | {"withdrawn_on": ""} if is_distant or is_error_value(column) else row
+
+
+def _without_statement(row: Row) -> Row:
+    """Shorten «отозвано, заявление № 5 от 01.11.2026», because that number and date are not a paper's."""
+    consent = row.get("consent") or {}
+    texts = {key: _STATEMENT.sub(r"\1", str(consent[key])) for key in TEXT_KEYS if consent.get(key)}
+    return row | {"consent": consent | texts}
 
 
 def _links_of_patient(tx: Transaction, context: Context, row: Row) -> list[StoredLink]:

@@ -78,7 +78,7 @@ def choices_of(choices: list[PolicyChoice], lang: Lang, terms: Terms) -> list[Ch
             renewable=choice.of_age
             and not choice.concealed
             and choice.obstacle in ("ended", "too_young", "expired", "withdrawn"),
-            since=moscow_time(choice.link.created_at, lang) if choice.link else "",
+            since=moscow_time(choice.link.created_at, lang) if choice.link and not choice.obstacle else "",
             paper=bool(choice.link and choice.link.consent.get("by") == "esia"),
             unnamed=_unnamed(terms, choice.link.scope) if choice.link else "",
             uncovered=", ".join(kind.title.text(lang) for kind in uncovered_kinds(terms, choice.link.scope))

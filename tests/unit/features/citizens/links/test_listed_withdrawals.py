@@ -9,10 +9,12 @@ import pytest
 from xlsxwriter import Workbook
 
 from medmost.domain.consent import Suspension
+from medmost.features.citizens.citizen import presenters
 from medmost.features.citizens.links.bulk_import_service import import_links
 from medmost.features.citizens.links.consent_file import read_consents
 from medmost.features.citizens.links.schemas import ImportLinks, Linked
 from support.memory.app import ManualClock, memory_env
+from support.memory.citizen import default_terms
 from support.memory.clinic import ANNA, FIRST, Clinic
 
 HEADER = ["ЕСИА", "Полис", "Согласие", "Дата подписания", "Дата отзыва", "Статус"]
@@ -68,7 +70,8 @@ async def test_withdrawal_stops_sending_and_an_old_list_does_not_undo_it(registe
     (rejected,) = (await register.load("№ 17;01.03.2026;10.11.2026")).refused
     assert rejected == forecast
     assert rejected.en.endswith("the import suspends link 1")
-    assert (await clinic.choice(ANNA, FIRST)).obstacle == "withdrawn"
+    (view,) = presenters.choices_of([await clinic.choice(ANNA, FIRST)], "ru", default_terms())
+    assert (view.state, view.since) == ("withdrawn", "")  # the link's date is not that of the withdrawal
     for old in ("№ 17;01.03.2026", "№ 17;09.11.2026", "№ 18;09.11.2026", "бланк 17"):
         assert (await register.load(old)).refused, old
     assert not await clinic.sends(FIRST, "after")

@@ -29,12 +29,14 @@ from support.documents.clinic import (
     record,
     send_documents,
     sign,
+    sign_all,
     signature,
     waiting,
 )
+from support.fakes.remd import Register
 from support.memory.app import ManualClock, MemoryEnv, memory_env
 from support.memory.citizen import citizen_pages, session_of
-from support.memory.patients import ANNA, records, register_patients, result
+from support.memory.patients import ANNA, PATIENTS, records, register_patients, result
 
 WITHOUT_RESULTS = Scope((), {"visit": "exchange"})
 
@@ -180,3 +182,50 @@ async def test_copy_in_the_exchange_does_not_count_for_remd(tmp_path: Path) -> N
     async with restarted(first, tmp_path) as env:
         await deliver(env)
         assert await reasons(env) == ["paper"]
+
+
+async def test_result_that_moves_to_an_uncovered_patient_leaves_the_first_one(tmp_path: Path) -> None:
+    async with memory_env(tmp_path) as env:
+        await register_patients(env)
+        await set_scope(env, WITHOUT_RESULTS)
+        ref = env.emias.put("result", result(PATIENTS[1], "d-1", title="Калий"))
+        await env.synchronize()
+        assert titles(env) == ["Калий"]
+        env.emias.put("result", result(ANNA, "d-1", title="Калий"), ref)
+        await env.synchronize()
+        assert (titles(env), await reasons(env)) == ([], ["consent"])
+        env.emias.remove("result", ref)
+        await env.synchronize()
+        assert await reasons(env) == []
+
+
+@pytest.mark.parametrize("is_entered_again", [False, True])
+async def test_registered_document_is_still_corrected(tmp_path: Path, is_entered_again: bool) -> None:
+    register = Register()
+    async with clinic(tmp_path, remd=register.at(tmp_path)) as env:
+        register.connect(env)
+        ref = env.emias.put("result", record("result"))
+        await deliver(env)
+        await sign_all(env, tmp_path)
+        await register.work()
+        await set_scope(env, Scope(()))
+        if is_entered_again:
+            env.emias.remove("result", ref)
+            await deliver(env)
+        env.emias.put("result", record("result", conclusion="Исправлено"), None if is_entered_again else ref)
+        await deliver(env)
+        assert await reasons(env) == ["signature"]
+
+
+async def test_lost_create_is_not_repeated_without_the_consent(tmp_path: Path) -> None:
+    clock = ManualClock()
+    async with memory_env(tmp_path, clock=clock) as env:
+        await register_patients(env)
+        env.emias.put("result", result(ANNA, "d-1"))
+        env.gosuslugi.drop_requests()
+        await deliver(env)
+        await set_scope(env, WITHOUT_RESULTS)
+        for _ in range(4):
+            clock.at += 600
+            await deliver(env)
+        assert (titles(env), await reasons(env)) == ([], ["consent"])

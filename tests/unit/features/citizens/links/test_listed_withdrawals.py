@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator
 from pathlib import Path
+from typing import Any
 
 import pytest
 from xlsxwriter import Workbook
@@ -13,9 +14,10 @@ from medmost.features.citizens.citizen import presenters
 from medmost.features.citizens.links.bulk_import_service import import_links
 from medmost.features.citizens.links.consent_file import read_consents
 from medmost.features.citizens.links.schemas import ImportLinks, Linked
+from medmost.store.records import links
 from support.memory.app import ManualClock, memory_env
 from support.memory.citizen import default_terms
-from support.memory.clinic import ANNA, FIRST, Clinic
+from support.memory.clinic import ANNA, FIRST, SECOND, ZOYA, Clinic
 
 HEADER = ["ЕСИА", "Полис", "Согласие", "Дата подписания", "Дата отзыва", "Статус"]
 
@@ -198,3 +200,23 @@ async def test_new_paper_resumes_sending_although_the_list_keeps_the_withdrawal(
     assert len((await register.load(withdrawn, new)).refused) == 1
     await register.load(withdrawn)
     assert await register.clinic.sends(FIRST, "again")
+
+
+async def test_withdrawal_cancels_a_link_that_awaits_verification(register: Register) -> None:
+    clinic = register.clinic
+    paper: Any = {"account": "1", "policy_number": FIRST, "consent": {"text": "№ 5"}, "consent_hash": "5"}
+    await clinic.env.database.write(
+        lambda tx: links.add_waiting(
+            tx, clinic.env.context.cipher, birth_date=None, at=clinic.clock.at, **paper
+        )
+    )
+    await register.load("№ 5;;;отозвано")
+    assert (await clinic.stored()).state == "revoked"
+
+
+async def test_withdrawal_of_an_account_leaves_the_childs_link(register: Register) -> None:
+    clinic = register.clinic
+    await clinic.register(SECOND, ZOYA | {"birth_date": "2020-01-01"})
+    await clinic.link(SECOND, consent={"text": "да"})
+    await register.load(sheets={"Отзывы": [["ЕСИА"], ["1"]]})
+    assert await register.suspension() is None

@@ -108,3 +108,14 @@ async def test_import_without_wait_is_rejected_during_outage(tmp_path: Path) -> 
             False,
         )
         assert await states(env) == []
+
+
+async def test_api_applies_a_withdrawal_that_an_older_row_does_not_undo(tmp_path: Path) -> None:
+    paper = {"oid": "1000000001", "policy_number": KNOWN, "consent": {"paper": "№ 1"}}
+    async with console_env(tmp_path) as env, env.browser("link-officer") as client:
+        await create_policy(env)
+        rows = [paper, paper | {"consent": {"paper": "отозвано"}}]
+        assert (await client.request("POST", "/api/v1/links", {"rows": rows}))[1]["linked"] == []
+        for listed in rows:
+            await client.request("POST", "/api/v1/links", {"rows": [listed]})
+        assert await states(env) == [("suspended", None)]

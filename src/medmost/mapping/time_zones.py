@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from datetime import datetime, timedelta
 
 from msgspec.structs import replace
@@ -48,6 +48,10 @@ def with_zone_check(read: Callable[[Doc], Reading], rule: KindRule, kind: Kind) 
         return replace(reading, problems=(problem, *reading.problems))
 
     return read_with_zone
+
+
+def is_other_zone(problems: Iterable[Problem]) -> bool:
+    return any(problem.allowed == SUPPORTED_ZONES for problem in problems)
 
 
 def _has_other_offset(text: str) -> bool:

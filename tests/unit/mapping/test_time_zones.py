@@ -28,6 +28,10 @@ def record(kind: str, start: str = "", **fields: Any) -> dict[str, Any]:
     return doc | {"startTime": start, "endTime": start} if start else doc
 
 
+def slots(env: MemoryEnv) -> list[str]:
+    return [env.gosuslugi.doc("slot", ref)["Состояние"] for ref in env.gosuslugi.refs("slot")]
+
+
 def booked(env: MemoryEnv) -> int:
     copies = (env.gosuslugi.doc("visit", ref) for ref in env.gosuslugi.refs("visit"))
     return sum(copy["Статус записи"] == "Записан" for copy in copies)
@@ -71,19 +75,21 @@ async def test_held_records_share_a_task_whose_line_releases_them(tmp_path: Path
         await env.synchronize()
         await env.link(ANNA)
         published = env.emias.put("visit", record("visit", "2036-11-23T06:00:00+03:00"))
+        offered = env.emias.put("slot", record("slot", "2036-11-23T06:00:00+03:00"))
         await env.synchronize()
         env.emias.edit("visit", published, startTime="2036-11-23T08:00:00+05:00")
+        env.emias.edit("slot", offered, startTime="2036-11-23T08:00:00+05:00")
         for kind in ("slot", "visit"):
             for hour in range(10, 18):
                 env.emias.put(kind, record(kind, f"2036-11-23T{hour}:00:00+05:00"))
         await env.synchronize()
-        assert (env.gosuslugi.refs("slot"), booked(env)) == ([], 0)
+        assert (slots(env), booked(env)) == (["Закрыто"], 0)
         assert await env.database.read(drift.active) == []
         (task,) = await env.database.read(lambda tx: grouping.current(tx, None, env.context.clock.now()))
         app: Any = SimpleNamespace(context=env.context)
         assert "time zone" in title(app, task, {}, "en", others=(), held_clinics=())
         summary = grouping.summarize(task)
-        assert (summary.count, summary.parties) == (17, ["shift_lead"])
+        assert (summary.count, summary.parties) == (18, ["shift_lead"])
 
     line = "time_zone: Europe/Moscow"
     assert line in advice_for(summary, "en")[0]
@@ -95,4 +101,5 @@ async def test_held_records_share_a_task_whose_line_releases_them(tmp_path: Path
         await check_mapping_versions(env.context, env.database)
         await env.synchronize()
         assert await env.database.read(safety_stops.active) == []
-        assert (await env.states("slot"), booked(env)) == ({"level": 8}, 9)
+        assert (await env.states("slot"), booked(env)) == ({"level": 9}, 9)
+        assert slots(env) == ["Свободно"] * 9

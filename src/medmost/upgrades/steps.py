@@ -10,7 +10,15 @@ from medmost.store import settings
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs import clinics
 from medmost.sync.pairs.context import Context
-from medmost.upgrades import episodes, held_pairs, indexes, leftover_values, route_streaks, slot_rows
+from medmost.upgrades import (
+    episodes,
+    held_pairs,
+    indexes,
+    leftover_values,
+    offered_slots,
+    route_streaks,
+    slot_rows,
+)
 
 DONE: Final = clinics.DONE
 
@@ -44,6 +52,7 @@ STEPS: Final = (
     Step("values.cleaned", leftover_values.clean),
     Step("upgrade.slot_rows", slot_rows.convert),
     Step(clinics.POSITION_SETTING, indexes.index_owning_clinics),
+    Step("upgrade.offered_slots", offered_slots.close),
 )
 """The steps that delay the start run first, and then the others, each group in this order."""
 

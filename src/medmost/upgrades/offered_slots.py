@@ -1,0 +1,48 @@
+"""Close the walk-in slots, and the free slots of another time zone, that releases up to 0.11.0 have offered.
+
+Visits are left to verification, whose safety stop lets a clinic in Moscow's zone confirm that zone first.
+"""
+
+from __future__ import annotations
+
+from functools import partial
+from typing import Final
+
+from medmost.domain.read_purposes import READ
+from medmost.domain.record import Reading, Side
+from medmost.mapping.time_zones import is_other_zone
+from medmost.store.records import pairs
+from medmost.store.records.pairs import PairRow
+from medmost.store.transaction import Transaction
+from medmost.sync.commit import finish
+from medmost.sync.pairs.context import Context
+from medmost.sync.pairs.remap import remap_pair
+from medmost.sync.pairs.replan import replan
+from medmost.sync.pairs.unit_of_work import UnitOfWork
+from medmost.systems.fhir.normalize.directory import is_set_aside
+
+BATCH_SIZE: Final = 200
+_SLOT: Final = "slot"
+
+
+def close(tx: Transaction, context: Context, after: int) -> int | None:
+    if (mapping := context.mappings.get(_SLOT)) is None:
+        return None
+
+    def apply_holds(row: PairRow, side: Side, reading: Reading) -> Reading:
+        return context.schema_watch.with_held_values((side, _SLOT), reading, row)
+
+    ids = pairs.open_ids(tx, _SLOT, after, BATCH_SIZE)
+    work = UnitOfWork(tx, context, READ.action)
+    for row in work.open_pairs(ids):
+        source = row.pair.emias
+        if (source.current or {}).get("status") != "free" or (doc := source.doc) is None:
+            continue
+        if doc.get("resourceType") == "Slot" and is_set_aside(doc):
+            source.doc = doc | {"status": "busy-unavailable"}
+        elif not is_other_zone(mapping.read(Side.EMIAS, doc).problems):
+            continue
+        remap_pair(row.pair, mapping, partial(apply_holds, row))
+        replan(work, row)
+    finish(work)
+    return ids[-1] if len(ids) == BATCH_SIZE else None

@@ -62,3 +62,19 @@ async def test_own_values_need_no_confirmation(tmp_path: Path) -> None:
         edit_template(tmp_path, "assumed.xml", "a first visit", "confirmed")
         await restart(env, tmp_path, defaults_confirmed=False)
         assert len(await waiting(env)) == 1
+
+
+async def test_value_that_an_own_template_imports_by_name_needs_the_confirmation(tmp_path: Path) -> None:
+    async with clinic(tmp_path) as env:
+        by_name = (
+            '{% from "assumed.xml" import place, visit_order %}'
+            '{% set assumed = {"place": place, "visit_order": visit_order} %}'
+        )
+        edit_template(
+            tmp_path, "174/document.xml", '{% import "assumed.xml" as assumed with context %}', by_name
+        )
+        await restart(env, tmp_path, defaults_confirmed=False)
+        for name in "ab":
+            env.emias.put("result", study(name))
+        await deliver(env)
+        assert (await waiting(env), await tasks(env)) == ([], [("defaults", 2)])

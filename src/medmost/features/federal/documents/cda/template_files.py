@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from jinja2 import BaseLoader, Environment, TemplateError, TemplateNotFound, TemplateSyntaxError, Undefined
-from jinja2.environment import TemplateModule
+from jinja2.environment import Template, TemplateModule
 from jinja2.loaders import split_template_path
 from jinja2.sandbox import ImmutableSandboxedEnvironment
 from lxml import etree
@@ -104,8 +104,25 @@ class _UnknownField(TemplateMistake):
         super().__init__(_("the field {path} does not exist").format(path=path))
 
 
+class _AssumedModule(TemplateModule):
+    """Records the variables that are read, even by `from … import`, which bypasses the sandbox."""
+
+    def __getattribute__(self, name: str) -> Any:
+        if not name.startswith("_"):
+            assumed_names.get().add(name)
+        return super().__getattribute__(name)
+
+
+class _Template(Template):
+    def make_module(self, *arguments: Any, **options: Any) -> TemplateModule:
+        module_class = _AssumedModule if self.name == ASSUMED else TemplateModule
+        return module_class(self, self.new_context(*arguments, **options))
+
+
 class Sandbox(ImmutableSandboxedEnvironment):
     """A Jinja environment whose errors name an unknown field, and never a key that a record has supplied."""
+
+    template_class = _Template
 
     def getattr(self, obj: Any, attribute: str) -> Any:
         return self._named(super().getattr(obj, attribute), obj, attribute)
@@ -114,8 +131,6 @@ class Sandbox(ImmutableSandboxedEnvironment):
         return self._named(super().getitem(obj, argument), obj, argument, is_computed=True)
 
     def _named(self, value: Any, owner: Any, key: Any, *, is_computed: bool = False) -> Any:
-        if isinstance(owner, TemplateModule) and getattr(owner, "__name__", None) == ASSUMED:
-            assumed_names.get().add(key)
         if not isinstance(value, Undefined):
             return value
         if isinstance(owner, TemplateSection):

@@ -11,6 +11,7 @@ import pytest
 from medmost.domain.record import Side
 from support.memory.app import ManualClock, memory_env
 from support.memory.clinic import ANNA, FIRST, SECOND, THIRD, ZOYA, Clinic
+from support.memory.fhir_clinic import FhirClinic, observation, patient, ref, report
 from support.memory.patients import document, records, release_stops, result, stops, visit
 
 pytestmark = pytest.mark.slow
@@ -51,8 +52,8 @@ async def test_moved_record_leaves_its_first_patient_during_an_unrelated_stop(
     env = clinic.env
     moved, *duplicates = (env.emias.put(kind, annas(kind, number)) for number in range(23))
     assert await sync(clinic, kind) == [FIRST] * 23
-    for ref in duplicates:
-        env.emias.remove(kind, ref)
+    for id_ in duplicates:
+        env.emias.remove(kind, id_)
     await sync(clinic, kind)
     assert await stops(env)
     env.emias.edit(kind, moved, policyNumber=SECOND)
@@ -69,12 +70,26 @@ async def test_mass_move_triggers_a_stop_even_if_few_new_patients_are_linked(
     first, *refs = (env.emias.put("result", annas("result", number)) for number in range(25))
     await sync(clinic, "result")
     env.emias.edit("result", first, policyNumber=SECOND)
-    for ref in refs:
-        env.emias.edit("result", ref, policyNumber=others)
+    for id_ in refs:
+        env.emias.edit("result", id_, policyNumber=others)
     assert await sync(clinic, "result") == []
     assert await stops(env) == [("MM-BRAKE-DELETES", "deletes:25/20")]
-    for ref in refs:
-        env.emias.edit("result", ref, policyNumber=FIRST)
+    for id_ in refs:
+        env.emias.edit("result", id_, policyNumber=FIRST)
     await sync(clinic, "result")
     await release_stops(env)
     assert sorted(await sync(clinic, "result")) == sorted([SECOND] + [FIRST] * 24)
+
+
+async def test_move_to_an_unidentified_card_removes_the_copy_during_a_stop(tmp_path: Path) -> None:
+    moved, *duplicates = (report("#o", id=f"r{n}", contained=[observation()]) for n in range(23))
+    server = FhirClinic(patient(), patient("unknown", identifier=None), moved, *duplicates)
+    async with server.synchronized(tmp_path) as env:
+        for duplicate in duplicates:
+            server.put(duplicate | {"status": "entered-in-error"})
+        await env.synchronize()
+        assert await stops(env)
+        assert len(env.gosuslugi.refs("result")) == 23
+        server.put(moved | {"subject": ref("Patient/unknown")})
+        await env.synchronize()
+        assert len(env.gosuslugi.refs("result")) == 22

@@ -4,9 +4,12 @@ from __future__ import annotations
 
 from pathlib import Path
 
+import pytest
+
 from medmost.features.daily_work.tasks import grouping
 from medmost.store.records import deliveries
 from support.documents.clinic import clinic, deliver, edit_template, record, restart, sign_all, waiting
+from support.fakes.remd import Register
 from support.memory.app import ManualClock, MemoryEnv
 
 
@@ -78,3 +81,19 @@ async def test_value_that_an_own_template_imports_by_name_needs_the_confirmation
             env.emias.put("result", study(name))
         await deliver(env)
         assert (await waiting(env), await tasks(env)) == ([], [("defaults", 2)])
+
+
+@pytest.mark.parametrize("change", ["correction", "cancellation"])
+async def test_later_version_does_not_wait(tmp_path: Path, change: str) -> None:
+    register = Register()
+    async with clinic(tmp_path, remd=register.at(tmp_path)) as env:
+        register.connect(env)
+        ref = env.emias.put("result", study("a") if change == "correction" else record("result"))
+        await deliver(env)
+        await sign_all(env, tmp_path)
+        await register.work()
+        await restart(env, tmp_path, remd=register.at(tmp_path), defaults_confirmed=False)
+        edit = {"conclusion": "Иное"} if change == "correction" else {"status": "CANCELLED"}
+        env.emias.edit("result", ref, **edit)
+        await deliver(env)
+        assert ([document.version for document in await waiting(env)], await tasks(env)) == ([2], [])

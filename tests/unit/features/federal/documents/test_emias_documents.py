@@ -21,7 +21,7 @@ from medmost.systems.connect import connect_emias
 from medmost.systems.contract import SignedFile
 from medmost.systems.http.transport import HttpRequest, HttpResponse
 from medmost.systems.settings import EmiasSettings
-from support.documents.clinic import clinic, deliver, record, signature
+from support.documents.clinic import clinic, deliver, record, restart, signature
 from support.documents.samples import CREATED, EDITIONS
 from support.fakes.remd import Register
 from support.memory.app import ManualClock, MemoryEnv
@@ -74,6 +74,21 @@ async def test_signed_file_is_registered_unchanged(tmp_path: Path) -> None:
             assert await env.states("result") == {"level": 1}
             assert list(register.registered.values())[-1] == emias.files[ref].file
         assert len(register.registered) == 2
+
+
+async def test_signed_file_needs_no_confirmation_of_assumed_values(tmp_path: Path) -> None:
+    register = Register()
+    emias = SignedFileSource()
+    clock = ManualClock()
+    async with clinic(tmp_path, clock=clock) as env:
+        register.connect(env)
+        ref = env.emias.put("result", record("result", category="diagnostic", study_code="7014145"))
+        await restart(env, tmp_path, remd=register.at(tmp_path), emias=emias, defaults_confirmed=False)
+        emias.files[ref] = await signed_document(env, tmp_path, ref, 1)
+        clock.at += 301
+        await deliver(env)
+        await register.work()
+        assert list(register.registered.values()) == [emias.files[ref].file]
 
 
 async def test_file_of_another_patient_is_quarantined(tmp_path: Path) -> None:

@@ -28,6 +28,7 @@ from medmost.translation import verbatim
 from medmost.upgrades.result_scan import scan_page
 from support.documents import clinic as remd
 from support.fakes.fer_hub import ANNA
+from support.fakes.remd import Register
 from support.memory.app import ManualClock, memory_env
 from support.memory.citizen import citizen_pages, session_of
 from support.memory.clinic import FIRST
@@ -226,3 +227,20 @@ async def test_page_and_export_show_only_the_title_and_the_reason(tmp_path: Path
         for text in (str(record), str(await pages.export(anna))):
             assert "Перепутана пробирка" in text
             assert not any(value in text for value in ("СА-125", "повышен"))
+
+
+async def test_earlier_cancellation_needs_no_new_document(tmp_path: Path) -> None:
+    register = Register()
+    async with remd.clinic(tmp_path, remd=register.at(tmp_path)) as env:
+        register.connect(env)
+        ref = env.emias.put("result", remd.record("result"))
+        with earlier_release():
+            for status in ("FINAL", "CANCELLED"):
+                env.emias.edit("result", ref, status=status)
+                await remd.deliver(env)
+                await remd.sign_all(env, tmp_path)
+                await register.work()
+        assert len(register.registered) == 2
+        env.emias.edit("result", ref, status="CANCELLED")
+        await remd.deliver(env)
+        assert (await remd.waiting(env), await env.states("result")) == ([], {"level": 1})

@@ -8,8 +8,10 @@ from typing import Any
 
 import pytest
 
-from medmost.domain.record import Side
-from support.memory.app import ManualClock, memory_env
+from medmost.domain.reassignment import has_other_patients_copy
+from medmost.domain.record import Pair, Side, SideState
+from medmost.domain.states import Hold, Presence
+from support.memory.app import ManualClock, mappings, memory_env
 from support.memory.clinic import ANNA, FIRST, SECOND, THIRD, ZOYA, Clinic
 from support.memory.fhir_clinic import FhirClinic, observation, patient, ref, report
 from support.memory.patients import document, records, release_stops, result, stops, visit
@@ -93,3 +95,26 @@ async def test_move_to_an_unidentified_card_removes_the_copy_during_a_stop(tmp_p
         server.put(moved | {"subject": ref("Patient/unknown")})
         await env.synchronize()
         assert len(env.gosuslugi.refs("result")) == 22
+
+
+async def test_delivered_copy_no_longer_counts_as_moved(clinic: Clinic) -> None:
+    env = clinic.env
+    moved, *duplicates = (env.emias.put("result", annas("result", number)) for number in range(23))
+    await sync(clinic, "result")
+    env.emias.edit("result", moved, policyNumber=SECOND)
+    await sync(clinic, "result")
+    for id_ in duplicates:
+        env.emias.remove("result", id_)
+    await sync(clinic, "result")
+    assert await stops(env)
+    copies = {env.gosuslugi.doc("result", id_)["Номер полиса"]: id_ for id_ in env.gosuslugi.refs("result")}
+    env.gosuslugi.remove("result", copies[SECOND])
+    assert SECOND in await sync(clinic, "result")
+
+
+@pytest.mark.parametrize("origin", ["mm-1", None])
+def test_citizens_own_booking_is_not_a_copy(origin: str | None) -> None:
+    booking = SideState(presence=Presence.HERE, origin=origin)
+    pair = Pair(id=1, kind="visit", gosuslugi=booking, emias=SideState(presence=Presence.GONE))
+    pair.holds.add(Hold.REASSIGNED)
+    assert has_other_patients_copy(pair, mappings()["visit"].kind) == bool(origin)

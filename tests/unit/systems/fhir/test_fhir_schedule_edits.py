@@ -91,6 +91,14 @@ async def test_cancellation_frees_a_walk_in_slot_that_staff_have_booked() -> Non
     assert stored["status"] == "free"
 
 
+async def test_visit_that_staff_have_put_into_a_walk_in_slot_keeps_it() -> None:
+    *slots, booked = visit(DOCTOR)
+    walk_in = [slot | {"appointmentType": coded("WALKIN"), "status": "free"} for slot in slots]
+    clinic = FhirClinic(*offices(), *walk_in, booked | {"end": at("09:10")})
+    await clinic.update("visit", booked["id"], ends_at=booked["end"])
+    assert clinic.server.records["Slot"][slots[0]["id"]]["status"] == "busy"
+
+
 async def test_slot_without_a_copy_is_replaced_twice(tmp_path: Path) -> None:
     clinic = FhirClinic(*offices())
     async with clinic.synchronized(tmp_path) as app:

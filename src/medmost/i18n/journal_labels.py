@@ -134,7 +134,6 @@ ACTION_LABELS: Final = Choices(
         "user_passkey": Label("Passkey added"),
         "user_passwd": Label("Password changed"),
         "user_role": Label("Role changed"),
-        "result_sentences": Label("Sentences about HIV reviewed"),
         "result_review": Label("Results reviewed after an upgrade"),
         "values_clean": Label("Leftover values deleted"),
         "webhook": Label("A system reported a change"),

@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from medmost.domain.marks import RESULT
+from medmost.domain.read_purposes import READ
 from medmost.domain.record import Pair, Side
 from medmost.domain.states import Presence
 from medmost.domain.summaries import is_cancelled, shows_cancellation
@@ -26,7 +27,8 @@ from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.specimen_notes import needs_new_file
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 
-ACTION: Final = "result.review"
+ACTION: Final = READ.action
+"""An action of its own would tell the journal's readers which results are withheld by name."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -11,6 +11,7 @@ from functools import partial
 from typing import Final, NamedTuple
 
 from medmost.domain.marks import RESULT
+from medmost.domain.read_purposes import READ
 from medmost.domain.record import Side
 from medmost.domain.states import PairState
 from medmost.store.channels import documents
@@ -79,7 +80,8 @@ class RepeatedSentences:
 
     def _replan(self, tx: Transaction, take_page: Callable[[Transaction], list[int]]) -> bool:
         ids = take_page(tx)
-        work = UnitOfWork(tx, self._context, "result.sentences")
+        # An action of its own would tell the journal's readers why these results are withheld.
+        work = UnitOfWork(tx, self._context, READ.action)
         for row in work.open_pairs(ids):
             if row.pair.keeps_copy or documents.is_signed(tx, row.pair.id):
                 replan(work, row)

@@ -62,7 +62,7 @@ async def list_journal(app: App, request: ListJournal) -> JournalPage:
         lines = journal.newest(
             tx, **filters, viewed=own, before=before, since=since, by_people=request.by_people, limit=count
         )
-        entries = [orjson.loads(line) for line in lines]
+        entries = [_without_reason(orjson.loads(line)) for line in lines]
         if own is None:
             return entries
         return [entry | {"viewed": sorted(own.intersection(entry["viewed"]))} for entry in entries]
@@ -79,6 +79,13 @@ async def list_journal(app: App, request: ListJournal) -> JournalPage:
         return JournalPage(newest(tx, last, before, _ALL), last if newest(tx, since, last, 1) else None)
 
     return await app.database.read(read)
+
+
+def _without_reason(entry: dict[str, Any]) -> dict[str, Any]:
+    """Omit the results that release 0.11.0 has reviewed, because it withheld those that name an HIV test."""
+    if entry.get("act") == "result.review":
+        entry.pop("pairs", None)
+    return entry
 
 
 def _pairs_of_patient(tx: Transaction, pair: int) -> set[int]:

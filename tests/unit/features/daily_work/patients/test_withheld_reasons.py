@@ -8,7 +8,13 @@ import orjson
 import pytest
 
 from medmost.domain.record import Side
+from medmost.mapping import restrictions
 from medmost.mapping.load import with_in_person_services
+from medmost.store import settings
+from medmost.store.controls import result_review
+from medmost.store.history import journal
+from medmost.sync.engine.repeated_sentences import RepeatedSentences
+from medmost.upgrades.result_scan import scan_page
 from support.console.server import console_env, policy
 from support.memory.app import mappings
 from support.memory.patients import records, result
@@ -87,3 +93,33 @@ async def test_operator_sees_the_name_as_the_reason_and_the_view_is_journaled(si
         }
     assert [cause for cause, page in pages.items() if BY_NAME in page] == ["name"]
     assert await server.backend.database.read(views) == [[("record.list", "operator")]] * len(CAUSES)
+
+
+@pytest.mark.parametrize("fields", [CAUSES["name"], {"conclusion": "Антитела к ВИЧ обнаружены"}])
+async def test_journal_has_no_step_that_only_a_name_causes(tmp_path, fields):
+    async with console_env(tmp_path) as server:
+        env, number = server.backend, policy(0)["policyNumber"]
+        env.emias.put("policy", policy(0))
+        await env.synchronize()
+        await env.link(number)
+        with pytest.MonkeyPatch.context() as released:
+            released.setattr(restrictions, "names_hiv", lambda _: False)
+            env.emias.put("result", result(number, "document", **fields))
+            await env.synchronize()
+        assert records(env, Side.GOSUSLUGI, "result")
+
+        def upgrade(tx):
+            entry = {"act": "result.review", "pairs": {"1": "behind g1 e1"}}  # as release 0.11.0 wrote it
+            journal.append(tx, env.context.writer, env.context.clock.now(), entry, [1])
+            settings.set_setting(tx, result_review.SETTING, "{}")
+            while result_review.position(tx) is not None:
+                scan_page(tx, env.context)
+
+        await env.database.write(upgrade)
+        await RepeatedSentences(env.context, env.database).review(waits=False)
+        await env.synchronize()
+        assert records(env, Side.GOSUSLUGI, "result") == []
+        async with server.browser("security") as client:
+            _, page = await client.request("GET", "/api/v1/journal")
+        steps = [entry for entry in page["rows"] if entry["act"].startswith("result")]
+        assert ["pairs" in entry for entry in steps] == [False]

@@ -67,10 +67,12 @@ class DefectVocabulary:
         return has_defect
 
     def _roles(self, words: list[str]) -> set[Role] | None:
-        """Return the roles of a clause's phrases, or None if it has an unknown word."""
-        roles = set()
+        """Return the roles of a clause's phrases, or None if it has an unknown word or a result's grade."""
+        roles: set[Role] = set()
         position = 0
         while position < len(words):
+            if roles and Role.DEFECTS not in roles and _GRADE.fullmatch(words[position]):
+                return None  # as in "result +++ is unreliable"
             role, position = self._longest_phrase(words, position)
             if role is None:
                 return None

@@ -20,7 +20,7 @@ _SIGNING_PARAMETER = re.compile(
 )
 _JSON_WEB_TOKEN = re.compile(r"eyJ[\w-]+\.eyJ[\w-]+\.")
 _CORRECTED_TITLE = re.compile(r"исправл|корректир|редакци|correct|amend|revis", re.IGNORECASE)
-_ADDENDUM_TITLE = re.compile(r"дополн|приложени|addend|appendix|supplement", re.IGNORECASE)
+_ADDENDUM_TITLE = re.compile(r"дополнени|дополнительн|приложени|addend|appendix|supplement", re.IGNORECASE)
 _ONE_EDITION = timedelta(hours=1)
 """Files that are created within this time belong together, such as a report and its chart."""
 _EARLIER = "Прежняя редакция"
@@ -79,12 +79,19 @@ def _edition_headings(forms: list[Doc], *, is_corrected: bool) -> dict[int, str]
     if corrections:
         start = max(corrections)
     elif is_corrected and dated:
+        first = _first_word(min(dated, key=lambda entry: entry[0])[1])
+        dated = [(at, form) for at, form in dated if _first_word(form) == first]  # others are addenda
         start = max(at for at, _ in dated) - _ONE_EDITION
     else:
         return {}
     if all(at >= start for at, _ in dated):
         return {}
     return {id(form): _heading(_EARLIER if at < start else _LATEST, form) for at, form in dated}
+
+
+def _first_word(form: Doc) -> list[str]:
+    """Return the part of a title that its editions share, although their dates or numbers differ."""
+    return re.findall(r"[^\W\d_]+", string(form, "title").casefold())[:1]
 
 
 def _created_at(form: Doc) -> datetime | None:

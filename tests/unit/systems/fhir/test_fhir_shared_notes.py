@@ -7,10 +7,13 @@ from contextlib import asynccontextmanager
 import pytest
 
 from medmost.domain.specimen_defects import DefectVocabulary, Role
-from medmost.domain.states import DocumentState
+from medmost.domain.states import DocumentState, Hold
 from medmost.features.daily_work.tasks.schemas import AcceptRecords, ListTasks
 from medmost.features.daily_work.tasks.service import accept_records, list_tasks
 from medmost.store.channels import documents
+from medmost.sync.commit import finish
+from medmost.sync.pairs.replan import replan
+from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.sync.rereads.promises import stated_times
 from support.console.server import app_of
 from support.documents.clinic import CHANNELS, deliver, load_dictionaries, send_documents, sign_all
@@ -147,6 +150,23 @@ async def test_upgrade_restores_a_warning_without_a_mark_or_a_task(tmp_path) -> 
         clinic.put(tube(MIXED_UP, COURIER))
         await verify(clinic, app, "result")
         assert (mark(app), len(await tasks(app, tmp_path))) == ("исправлен", 1)
+
+
+async def test_held_copy_stays_and_regains_its_warning_after_the_hold(tmp_path) -> None:
+    def set_holds(tx) -> None:
+        work = UnitOfWork(tx, app.context, "read")
+        for row in work.open_pairs(
+            [id_ for (id_,) in tx.execute("SELECT id FROM pair WHERE kind = 'result'")]
+        ):
+            row.pair.holds = holds
+            replan(work, row)
+        finish(work)
+
+    async with published(tmp_path, "Гемолиз", is_released=True) as (clinic, app):
+        for holds in ({Hold.SURPLUS}, set()):
+            await app.database.write(set_holds)
+            assert await verify(clinic, app, "result") == 0
+            assert ("Гемолиз" in conclusion(app), mark(app)) == (not holds, "")
 
 
 async def test_first_note_after_the_upgrade_is_a_change(tmp_path) -> None:

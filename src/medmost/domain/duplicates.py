@@ -10,7 +10,7 @@ from itertools import zip_longest
 from typing import Any, Final
 
 from medmost.domain.preparations import is_skin_test
-from medmost.domain.record import Fields, Pair, Side
+from medmost.domain.record import Fields, Pair, Side, SideState
 from medmost.domain.states import Presence
 
 _VISIT_DETAILS: Final = ("room", "speciality_name", "visit_form")
@@ -34,11 +34,20 @@ def details_of(kind: str, fields: Fields | None) -> tuple[Any, ...]:
 
 def are_different(kind: str, side: Side, first: Fields | None, second: Fields | None) -> bool:
     """Return whether two records with one key, which were entered on `side`, are known to differ."""
-    if not (first and second):
-        return False
-    details = zip_longest(details_of(kind, first), details_of(kind, second))
-    # A citizen's booking has no room yet, and may be the visit that staff have entered.
-    return any(one != other and (side is Side.EMIAS or None not in (one, other)) for one, other in details)
+    return bool(first and second) and _differ(side, details_of(kind, first), details_of(kind, second))
+
+
+def are_different_records(kind: str, side: Side, first: SideState, second: SideState) -> bool:
+    """Compare like `are_different`, also without consent, because records are paired before the link."""
+    if first.current and second.current:
+        return are_different(kind, side, first.current, second.current)
+    return bool(first.details and second.details) and _differ(side, first.details, second.details)
+
+
+def have_same_details(kind: str, first: SideState, second: SideState) -> bool:
+    if first.current and second.current:
+        return details_of(kind, first.current) == details_of(kind, second.current)
+    return first.details == second.details
 
 
 def are_different_pairs(first: Pair, second: Pair) -> bool:
@@ -46,10 +55,18 @@ def are_different_pairs(first: Pair, second: Pair) -> bool:
     for side in (Side.EMIAS, Side.GOSUSLUGI):
         one, other = first.side(side), second.side(side)
         if one.presence == other.presence == Presence.HERE:
-            return are_different(first.kind, side, one.current, other.current)
+            return are_different_records(first.kind, side, one, other)
     return False
 
 
 def may_share_key(pair: Pair) -> bool:
     """Return whether other pairs can have this pair's key without being its duplicates."""
-    return bool(details_of(pair.kind, pair.emias.current or pair.gosuslugi.current))
+    if fields := pair.emias.current or pair.gosuslugi.current:
+        return bool(details_of(pair.kind, fields))
+    return bool((pair.emias if pair.emias.presence == Presence.HERE else pair.gosuslugi).details)
+
+
+def _differ(side: Side, first: tuple[Any, ...], second: tuple[Any, ...]) -> bool:
+    # A citizen's booking has no room yet, and may be the visit that staff have entered.
+    details = zip_longest(first, second)
+    return any(one != other and (side is Side.EMIAS or None not in (one, other)) for one, other in details)

@@ -115,6 +115,8 @@ def _keep_only(work: WorkingSet, pair: Pair, slots: Mapping[Side, Fields | None]
     kind = work.context.declared_kind(pair.kind)
     for side in BOTH:
         state = pair.side(side)
+        if state.current:
+            state.details = work.context.detail_tags(pair.kind, state.current)
         state.doc = state.current = None
         state.baseline = slots.get(side)
         state.late_values = {}

@@ -7,8 +7,9 @@ import pytest
 from medmost.domain import duplicates
 from medmost.domain.record import Side
 from medmost.features.reconciliation.audit.compare import audit
-from support.memory.app import memory_env
-from support.memory.patients import ANNA, document, records, register_patients, visit
+from medmost.store import rollback
+from support.memory.app import MASTER_KEY, memory_env
+from support.memory.patients import ANNA, BORIS, document, records, register_patients, visit
 from support.memory.upgrades import run_step
 
 G, E = Side.GOSUSLUGI, Side.EMIAS
@@ -23,10 +24,10 @@ DIFFERENT = {
 }
 
 
-def record(kind, side=E, **fields):
+def record(kind, side=E, patient=ANNA, **fields):
     if kind == "visit":
-        return visit(side, ANNA, 8, **{"doctor_snils": None, "schedule_id": None} | fields)
-    return document(kind, side, policy_number=ANNA, **fields)
+        return visit(side, patient, 8, **{"doctor_snils": None, "schedule_id": None} | fields)
+    return document(kind, side, policy_number=patient, **fields)
 
 
 def shown(env, kind, field, side=G):
@@ -104,6 +105,45 @@ async def test_records_that_were_read_before_the_link_arrive(tmp_path):
         await register_patients(env)
         await env.synchronize()
         assert shown(env, "visit", "room") == ["1", "2", "3"]
+
+
+@pytest.mark.parametrize("case", ["room", "lot of a year"])
+@pytest.mark.parametrize("master", [MASTER_KEY, b"n" * 32], ids=["same key", "new key"])
+async def test_rebuilt_database_pairs_the_records_before_the_link(tmp_path, case, master):
+    kind, common, field, values = DIFFERENT[case]
+    async with memory_env(tmp_path) as env:
+        await register_patients(env)
+        refs = [env.emias.put(kind, record(kind, **common | {field: value})) for value in values]
+        await env.synchronize()
+        env.emias.edit(kind, refs[0], **record(kind, **common | {field: "0"}))  # it is now listed last
+        await env.synchronize()
+    (folder := tmp_path / "rebuilt").mkdir()
+    async with memory_env(folder, systems=env.systems, master=master) as env:
+        await env.database.write(lambda tx: rollback.skip_ids(tx, env.context.clock.now()))
+        await env.synchronize()
+        await env.link(ANNA)
+        await env.synchronize()
+        assert shown(env, kind, field) == shown(env, kind, field, E) == ["0", *values[1:]]
+        assert await env.states(kind) == {"level": 3}
+
+
+async def test_canceled_visit_of_an_unlinked_patient_is_no_duplicate(tmp_path):
+    async with memory_env(tmp_path) as env:
+        for status in ("cancelled", "booked"):
+            env.emias.put("visit", record("visit", room="1", status=status))
+            await env.synchronize()
+        assert await env.database.read(lambda tx: tx.execute("SELECT SUM(key_live) FROM pair").fetchone()[0])
+
+
+@pytest.mark.parametrize("case", ["room", "lot of a year"])
+async def test_misfiled_records_all_move_to_their_patient(env, case):
+    kind, common, field, values = DIFFERENT[case]
+    refs = {value: env.emias.put(kind, record(kind, **common | {field: value})) for value in values}
+    await env.synchronize()
+    for value, ref in refs.items():
+        env.emias.edit(kind, ref, **record(kind, patient=BORIS, **common | {field: value}))
+    await env.synchronize()
+    assert (shown(env, kind, "policy_number"), shown(env, kind, field)) == ([BORIS] * 3, values)
 
 
 async def test_upgrade_releases_only_the_different_records(env):

@@ -137,7 +137,8 @@ def error_codes() -> set[str]:
     check += read_text(ROOT / "src/medmost/features/setup/checks/quick_reads.py")
     codes |= {f"MM-CHECK-{name}" for name in re.findall(r'findings\.(?:add|add_error)\(\s*"([A-Z]+)"', check)}
     codes |= {f"MM-CHECK-{name}" for name in re.findall(r'"MM-SYS-[A-Z]+": \(\s*"([A-Z]+)"', check)}
-    codes |= {f"MM-CHECK-{name}" for name in re.findall(r'code = "([A-Z]+)" if .* else "[A-Z]+"', check)}
+    alternatives = re.findall(r'code = "([A-Z]+)" if .* else "([A-Z]+)"', check)
+    codes |= {f"MM-CHECK-{name}" for names in alternatives for name in names}
     return codes - CODE_PREFIXES
 
 

@@ -12,12 +12,13 @@ from typing import Final, NamedTuple
 
 from medmost.domain.marks import RESULT
 from medmost.domain.read_purposes import READ
-from medmost.domain.record import Side
+from medmost.domain.record import Pair, Side
 from medmost.domain.states import PairState
 from medmost.store.channels import documents
 from medmost.store.controls import mapping_versions, result_review
 from medmost.store.database import Database
 from medmost.store.records import pairs, sentences
+from medmost.store.records.clinics import CLINIC_FIELD
 from medmost.store.transaction import Transaction
 from medmost.sync.commit import finish
 from medmost.sync.pairs.context import Context
@@ -121,7 +122,15 @@ class RepeatedSentences:
 
     def _clinics(self, tx: Transaction, ids: Iterable[int]) -> dict[int, str]:
         rows = pairs.without_locks(tx, self._context.cipher, ids)
-        return {row.pair.id: owning_clinic(row.pair) for row in rows if row.pair.emias.has_doc}
+        return {row.pair.id: _clinic_of(self._context, row.pair) for row in rows if row.pair.emias.has_doc}
+
+
+def _clinic_of(context: Context, pair: Pair) -> str:
+    """Return a result's clinic. If the result has never been valid, only its document names it."""
+    if pair.emias.current is not None:
+        return owning_clinic(pair)
+    fields = context.mappings[RESULT].read(Side.EMIAS, pair.emias.doc or {}).fields
+    return str(fields.get(CLINIC_FIELD) or owning_clinic(pair))
 
 
 def _pending_work(tx: Transaction) -> tuple[bool, list[tuple[str, float, float]], list[str]]:
@@ -144,5 +153,5 @@ def text_and_clinic(tx: Transaction, context: Context, id_: str) -> tuple[str, s
     for row in pairs.without_locks(tx, context.cipher, sentences.newest_pairs(tx, id_, 1)):
         reading = context.mappings[RESULT].read(Side.EMIAS, row.pair.emias.doc or {})
         texts = dict(zip(sentence_ids(context, sentence_digests(reading)), reading.sentences, strict=True))
-        return texts.get(id_, ""), owning_clinic(row.pair)
+        return texts.get(id_, ""), _clinic_of(context, row.pair)
     return "", ""

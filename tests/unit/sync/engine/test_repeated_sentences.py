@@ -231,6 +231,21 @@ async def test_footer_is_counted_while_its_results_wait_for_a_scope(tmp_path, re
         assert len(await tasks_of(env, tmp_path)) == 1
 
 
+async def test_finding_is_rare_although_its_last_result_was_never_valid(tmp_path, released) -> None:
+    clinic = laboratory()
+    server = clinic.server
+    put(clinic, [f"n{number}" for number in range(30)], "Норма.")
+    put(clinic, ["h0", "h1"], FINDING)
+    async with clinic.synchronized(tmp_path) as env:
+        server.before = lambda request: server.reject(403, "no") if "/Encounter" in request.url else None
+        put(clinic, ["h2"], FINDING)
+        clinic.put(server.records["DiagnosticReport"]["h2"] | {"encounter": ref("Encounter/e")})
+        await env.synchronize()
+        assert await env.states("result") == {"level": 33, "invalid": 1}
+        await upgrade(env, released)
+        assert (copies(env) & {"h0", "h1"}, await tasks_of(env, tmp_path)) == (set(), [])
+
+
 @pytest.mark.parametrize("verdict", ["listed", "confirmed", "rare"])
 async def test_signature_is_kept_until_the_sentence_is_decided(tmp_path, released, verdict) -> None:
     register = Register()

@@ -19,6 +19,8 @@ from functools import partial
 import msgspec
 import structlog
 
+from medmost.domain.marks import RESULT
+from medmost.domain.read_purposes import READ
 from medmost.domain.states import PairState
 from medmost.mapping.version import changes_restrictions, encoded, kind_hash, widens
 from medmost.sleep import sleep_unless_stopped
@@ -117,7 +119,9 @@ def _remap_batch(tx: Transaction, context: Context, kind: str) -> None:
     version = context.active_remaps.get(kind)
     if version is None or last_id is None or without_suffix(stored_version) != version:
         return  # another task or process has already done this work
-    work = UnitOfWork(tx, context, "mapping.reread")
+    # An action of its own would tell the journal's readers which results a code or a name withholds.
+    is_discreet = kind == RESULT and stored_version.endswith(RECHECK_SUFFIX)
+    work = UnitOfWork(tx, context, READ.action if is_discreet else "mapping.reread")
     only_invalid = stored_version.endswith((INVALID_ONLY_SUFFIX, INVALID_FIRST_SUFFIX))
     states = [PairState.INVALID] if only_invalid else pairs.OPEN
     ids = pairs.ids_in_states(tx, [kind], states, BATCH_SIZE, after=last_id)
@@ -126,7 +130,7 @@ def _remap_batch(tx: Transaction, context: Context, kind: str) -> None:
     changed = [row for id_ in ids if (row := work.rows[id_]).read_by == version or id_ in work.remapped_ids]
     for row in changed:
         replan(work, row)
-    finish(work, **({"kind": kind, "reread": len(changed)} if changed else {}))
+    finish(work, **({"kind": kind, "reread": len(changed)} if changed and not is_discreet else {}))
     if len(ids) == BATCH_SIZE:
         mapping_versions.set_remap_progress(tx, kind, stored_version, ids[-1])
     elif stored_version.endswith(INVALID_FIRST_SUFFIX):

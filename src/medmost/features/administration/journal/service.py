@@ -82,8 +82,9 @@ async def list_journal(app: App, request: ListJournal) -> JournalPage:
 
 
 def _without_reason(entry: dict[str, Any]) -> dict[str, Any]:
-    """Omit the results that release 0.11.0 has reviewed, because it withheld those that name an HIV test."""
-    if entry.get("act") == "result.review":
+    """Omit the results that a pass has changed. Up to release 0.11.0, they could be just the HIV tests."""
+    action = entry.get("act")
+    if action == "result.review" or (action, entry.get("kind")) == ("mapping.reread", "result"):
         entry.pop("pairs", None)
     return entry
 

@@ -14,6 +14,7 @@ from medmost.store import settings
 from medmost.store.controls import result_review
 from medmost.store.history import journal
 from medmost.sync.engine.repeated_sentences import RepeatedSentences
+from medmost.sync.remapping.mapping_versions import check_mapping_versions
 from medmost.upgrades.result_scan import scan_page
 from support.console.server import console_env, policy
 from support.memory.app import mappings
@@ -123,3 +124,28 @@ async def test_journal_has_no_step_that_only_a_name_causes(tmp_path, fields):
             _, page = await client.request("GET", "/api/v1/journal")
         steps = [entry for entry in page["rows"] if entry["act"].startswith("result")]
         assert ["pairs" in entry for entry in steps] == [False]
+
+
+async def test_journal_does_not_list_the_results_that_a_new_code_withholds(tmp_path, monkeypatch):
+    listed = with_in_person_services(mappings(), [])
+    monkeypatch.setattr("support.memory.app.mappings", lambda: listed)
+    async with console_env(tmp_path) as server:
+        env, number = server.backend, policy(0)["policyNumber"]
+        await check_mapping_versions(env.context, env.database)
+        env.emias.put("policy", policy(0))
+        await env.synchronize()
+        await env.link(number)
+        env.emias.put("result", result(number, "document", code="A09.05.001"))
+        await env.synchronize()
+        assert records(env, Side.GOSUSLUGI, "result")
+        entry = {"act": "mapping.reread", "kind": "result", "pairs": {"1": "behind g1 e1"}}  # of 0.11.0
+        await env.database.write(
+            lambda tx: journal.append(tx, env.context.writer, env.context.clock.now(), entry, [1])
+        )
+        env.context.mappings.update(with_in_person_services(listed, ["A09.05.001"]))
+        await check_mapping_versions(env.context, env.database)
+        await env.synchronize()
+        assert records(env, Side.GOSUSLUGI, "result") == []
+        async with server.browser("security") as client:
+            _, page = await client.request("GET", "/api/v1/journal?act=mapping.reread")
+        assert ["pairs" in entry for entry in page["rows"]] == [False]

@@ -95,7 +95,7 @@ class WaitReason(DescribedEnum):
     )
     REVIEW = (
         "review",
-        _("the result has a note on its specimen, and must be read again after the upgrade"),
+        _("the record must be read again after the upgrade"),
     )
     BOUND = (
         "bound",

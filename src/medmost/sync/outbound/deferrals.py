@@ -7,6 +7,7 @@ from medmost.domain.record import Side
 from medmost.domain.rereads import MAX_WAIT_SECONDS
 from medmost.domain.states import DeliveryState, Presence
 from medmost.domain.wait_reasons import WaitReason
+from medmost.store.channels import documents
 from medmost.store.controls.held_changes import DELETES
 from medmost.store.records.deliveries import Delivery
 from medmost.store.records.pairs import PairRow
@@ -88,6 +89,11 @@ def defers_write(claim: Claim, plan: Plan, polls: FirstPolls) -> bool:
     if not plan.retracts and op != "delete" and awaits_note_review(claim.work, claim.row.pair):
         claim.postpone(STAGE_RETRY_SECONDS, WaitReason.REVIEW)
         return True
+    # The stored values stay during this read, because its new wording would need another signature.
+    if not plan.retracts and op != "delete" and polls.predates_episodes(claim.row, op) and _is_signed(claim):
+        claim.work.request_read(claim.row.pair.kind, Side.EMIAS, claim.row.pair.emias.ref or "")
+        claim.postpone(STAGE_RETRY_SECONDS, WaitReason.REVIEW)
+        return True
     if plan.retracts or not _may_have_changed_unseen(claim, op, polls):
         return False
     _read_source_again(claim)
@@ -128,12 +134,19 @@ def _may_have_changed_unseen(claim: Claim, op: str, polls: FirstPolls) -> bool:
     if op == "delete" or pair.emias.presence != Presence.HERE:
         return False
     # The name of an order can reveal an HIV test (rule: hiv-by-name), and an Encounter can have a label.
-    if lacks_order_names(claim.work.context, pair) or polls.predates_episodes(claim.row, op):
+    if polls.predates_episodes(claim.row, op):
+        return True
+    if lacks_order_names(claim.work.context, pair) and not _is_signed(claim):
         return True
     # The record was read while the clinic's restriction labels were unreadable (rule: unreadable-labels).
     has_waited = op == "create" and claim.delivery.reason == WaitReason.HELD_FIELD
     may_have_label = has_waited and bool(missing_labels(claim.work.context, pair))
     return may_have_label or polls.predates_recovery(claim.row) or polls.predates_mapping(claim.row)
+
+
+def _is_signed(claim: Claim) -> bool:
+    pair = claim.row.pair
+    return documents.awaits_registration(claim.work.tx, pair.id, pair.emias.version)
 
 
 def _read_source_again(claim: Claim) -> None:

@@ -7,6 +7,8 @@ import pytest
 from medmost.domain.states import DocumentState
 from medmost.store.channels import documents
 from medmost.sync.rereads.promises import stated_times
+from medmost.systems.fhir import normalize
+from medmost.systems.fhir.normalize import episodes
 from support.documents.clinic import (
     CHANNELS,
     deliver,
@@ -17,17 +19,20 @@ from support.documents.clinic import (
     signature,
     waiting,
 )
-from support.documents.fhir_laboratory import BLOOD, hemoglobin, laboratory
+from support.documents.fhir_laboratory import BLOOD, hemoglobin, laboratory, signed_report
 from support.fakes.remd import Register
 from support.memory.fhir_clinic import (
     FILE,
     FhirClinic,
+    ref,
 )
-from support.memory.fhir_upgrade import AUDIT, read_as_released, verify
+from support.memory.fhir_upgrade import AUDIT, read_as_released, read_without_defects, verify
 from support.memory.results import repair
+from support.memory.upgrades import run_step
 
 pytestmark = pytest.mark.slow
 
+CONFIDENTIALITY = "http://terminology.hl7.org/CodeSystem/v3-Confidentiality"
 UNFIT = BLOOD | {"status": "unsatisfactory", "condition": [{"text": "Гемолиз"}]}
 
 
@@ -41,6 +46,36 @@ def signing(clinic: FhirClinic, register: Register, folder):
 
     times = stated_times(FILE.collections, FILE, AUDIT)
     return clinic.synchronized(folder, prepare, channels=CHANNELS, stated_times=times)
+
+
+@pytest.mark.parametrize("note", ["", "Гемолиз"])
+@pytest.mark.parametrize("cause", ["", "label", "order"])
+async def test_signed_document_is_checked_without_another_signature(tmp_path, note, cause) -> None:
+    clinic = laboratory(BLOOD | ({"note": [{"text": note}]} if note else {}))
+    security = [{"system": CONFIDENTIALITY, "code": "V" if cause == "label" else "N"}]
+    clinic.put(
+        {"resourceType": "Encounter", "id": "e", "meta": {"security": security}},
+        {"resourceType": "ServiceRequest", "id": "q", "code": {"text": "ВИЧ" if cause == "order" else "ОАК"}},
+        signed_report("Observation/o", encounter=ref("Encounter/e"), basedOn=[ref("ServiceRequest/q")]),
+    )
+    register = Register()
+    with pytest.MonkeyPatch.context() as patch:
+        read_without_defects(patch)
+        patch.setattr(episodes, "encounter_queries", lambda *_: ())
+        patch.setattr(normalize, "order_titles", lambda _: {})
+        patch.setattr("medmost.sync.outbound.deferrals.lacks_order_names", lambda *_: False)
+        async with signing(clinic, register, tmp_path) as app:
+            (document,) = await waiting(app)
+            await sign(app, document, await signature(tmp_path, document.contents.file))
+            patch.undo()
+            app.context.clock.skipped_seconds += 1
+            await run_step(app, "upgrade.episodes")
+            for _ in range(3):
+                await deliver(app)
+                await register.work()
+            await verify(clinic, app, "result")
+            assert await waiting(app) == []
+            assert [*register.latest().values()] == ([] if cause else [document.contents.file])
 
 
 @pytest.mark.parametrize("state", [DocumentState.SIGNED, DocumentState.SENT])

@@ -49,7 +49,7 @@ def signing(clinic: FhirClinic, register: Register, folder):
 
 
 @pytest.mark.parametrize("note", ["", "Гемолиз"])
-@pytest.mark.parametrize("cause", ["", "label", "order"])
+@pytest.mark.parametrize("cause", ["", "saved again", "label", "order"])
 async def test_signed_document_is_checked_without_another_signature(tmp_path, note, cause) -> None:
     clinic = laboratory(BLOOD | ({"note": [{"text": note}]} if note else {}))
     security = [{"system": CONFIDENTIALITY, "code": "V" if cause == "label" else "N"}]
@@ -68,6 +68,8 @@ async def test_signed_document_is_checked_without_another_signature(tmp_path, no
             (document,) = await waiting(app)
             await sign(app, document, await signature(tmp_path, document.contents.file))
             patch.undo()
+            if cause == "saved again":
+                clinic.put(clinic.server.records["DiagnosticReport"]["r"])
             app.context.clock.skipped_seconds += 1
             await run_step(app, "upgrade.episodes")
             for _ in range(3):
@@ -75,7 +77,8 @@ async def test_signed_document_is_checked_without_another_signature(tmp_path, no
                 await register.work()
             await verify(clinic, app, "result")
             assert await waiting(app) == []
-            assert [*register.latest().values()] == ([] if cause else [document.contents.file])
+            is_withheld = cause in ("label", "order")
+            assert [*register.latest().values()] == ([] if is_withheld else [document.contents.file])
 
 
 @pytest.mark.parametrize("state", [DocumentState.SIGNED, DocumentState.SENT])

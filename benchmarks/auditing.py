@@ -155,7 +155,7 @@ def fill(
             database.run(
                 f"INSERT INTO {comparison.seen_table} SELECT {side}, ref, hash({side}, ref), 7, NULL, "
                 "'live', NULL, "
-                f"hash({seed}, i), false, false, hash({names}), {names} FROM ("
+                f"hash({seed}, i), 0, false, false, hash({names}), {names} FROM ("
                 f"SELECT i, '{'ge'[side]}-' || i || twin AS ref, {values} "
                 f"FROM range({start}, {min(start + CHUNK, pairs)}) r(i) LEFT JOIN planted USING (i), "
                 f"(VALUES (''), ('-twin')) t(twin) WHERE coalesce(what, '') <> '{missing_category}' "

@@ -161,6 +161,7 @@ ROUTES: Final = (
     route("POST /api/v1/tasks/{task:str}/letter", tasks.WriteLetter, "work",
           body=("recipient", "waiting_until", "urgent_until", "clinic")),
     route("GET /api/v1/tasks/{task:str}/letters/{recipient:str}", tasks.ShowLetter, "work"),
+    route("POST /api/v1/tasks/{task:str}/confirm", tasks.ConfirmSentence, "work"),
     route("GET /api/v1/accepted", tasks.ListAccepted, "work", query={"after": After}),
     route("POST /api/v1/accepted", tasks.AcceptRecords, "work", body=("pairs", "reason")),
     route("POST /api/v1/pairs/{pair:int}/reopen", tasks.ReopenRecord, "work"),

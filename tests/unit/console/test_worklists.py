@@ -8,10 +8,9 @@ from pathlib import Path
 import pytest
 import pytest_asyncio
 
-from medmost.sync.engine.housekeeping import run_housekeeping
 from support.console.server import ConsoleEnv, policy
 from support.console.worklists import CLINICS, NAMES, advance_clock, conflict_ids, worklist_env
-from support.leadership import PermanentLeadership
+from support.memory.upgrades import run_step
 
 pytestmark = pytest.mark.slow
 
@@ -69,10 +68,10 @@ async def test_filter_options_have_display_names(env: ConsoleEnv) -> None:
     ]
 
 
-async def test_housekeeping_backfills_clinics_of_old_records(env: ConsoleEnv) -> None:
+async def test_upgrade_backfills_clinics_of_old_records(env: ConsoleEnv) -> None:
     await env.backend.database.write(lambda tx: tx.execute("DELETE FROM record_clinic"))
     assert await conflict_ids(env, clinic=CLINICS[0]) == []
-    await run_housekeeping(env.backend.context, env.backend.database, PermanentLeadership())
+    await run_step(env.backend, "upgrade.listed_clinics")
     assert len(await conflict_ids(env, clinic=CLINICS[0])) == 3
 
 

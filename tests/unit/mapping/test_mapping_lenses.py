@@ -11,6 +11,7 @@ from random import Random
 from typing import Any
 
 import pytest
+from msgspec.structs import replace
 
 from medmost.domain.kinds import Style
 from medmost.domain.record import BOTH, Doc, Side
@@ -26,7 +27,11 @@ from support.value_domains import CLASSES, MISSING, classes_of, draws
 pytestmark = pytest.mark.slow
 
 DRAWS = int(os.environ.get("MEDMOST_DRAWS", "2000"))
-MAPPINGS = load_mappings()
+# The zone is confirmed, because the hold of another offset is no property of a field's format.
+MAPPINGS = {
+    kind: mapping.with_rule(replace(mapping.rule, time_zone="Europe/Moscow"))
+    for kind, mapping in load_mappings().items()
+}
 
 
 def leaves(mapping: KindMapping) -> list[tuple[FieldRule, RowField]]:

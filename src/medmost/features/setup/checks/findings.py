@@ -78,10 +78,6 @@ ADVICE: Final[dict[str, Message]] = {
         "compare `list.pages` in the system file with the specification; "
         "after a correction, run medmost audit --repair to read the omitted records"
     ),
-    "ZONE": _(
-        "medmost supports only clinics in Moscow's time zone: do not synchronize the visits of other "
-        "clinics, or have the offset corrected if it is wrong"
-    ),
     "SEARCH": _("in `find.key`, name the member of the record that has the value"),
     "UNNOTICED": _("correct the system file, or increase audit.verify_share or the times in [audit]"),
     "GUESS": _("compare the marked lines with the specification and with the output of medmost system try"),

@@ -59,6 +59,8 @@ OUTCOME_POLL_SECONDS: Final = 0.1
 NOT_CONFIRMED: Final = "Запись не подтверждена"
 BY_PATIENT: Final = "Отменена пациентом"
 SLOT_FIELDS: Final = ("schedule_id", "starts_at")
+SOURCE_KINDS: Final = (POLICY, "organization", "schedule", "slot")
+"""The kinds from which a visit is built. Their records must all be read with the current mappings."""
 ReplyCode = Literal["done", "slot_taken", "time_passed", "refused", "not_cancelled", "later", "not_found"]
 
 
@@ -163,8 +165,7 @@ class BookingHandler:
         """Return whether writes to EMIAS are suspended, so that the call can fail immediately."""
         paused = settings.defer_paused_systems(tx)
         stages = kind_stages.stages(tx)
-        # a visit is built from several records, which must all be read with the current mappings
-        writable = not stages.read_again and stages.open_kinds([VISIT])
+        writable = stages.read_again.isdisjoint(SOURCE_KINDS) and stages.open_kinds([VISIT])
         return not writable or Side.EMIAS.value in paused()
 
     def _may_answer(self, tx: Transaction, visit: PairRow) -> bool:

@@ -15,8 +15,9 @@ from unittest.mock import patch
 import pytest
 
 from medmost.domain.record import Side
+from medmost.features.federal.booking.directory import parse_slot_id, slot_id
 from medmost.store import settings
-from medmost.store.controls import drift
+from medmost.store.controls import drift, mapping_versions
 from medmost.store.records import deliveries
 from medmost.systems.soap.envelope import IncomingCall
 from support.fakes.fer_hub import (
@@ -165,8 +166,24 @@ async def test_invalid_slot_or_wrong_organization_is_rejected(tmp_path: Path) ->
         slot = (await hub.free_times())[0]
         assert (await hub.book(slot, OTHER_CLINIC)).code == "APPOINT_TIME_IS_BUSY"
         assert (await hub.book("sch-20417.x")).code == "APPOINT_TIME_IS_BUSY"
-        assert (await hub.book("sch-20417.1700000000")).code == "APPOINT_VISIT_TIME_HAS_PASSED"
+        schedule, _ = parse_slot_id(slot)
+        assert (await hub.book(slot_id(schedule, 1_700_000_000))).code == "APPOINT_VISIT_TIME_HAS_PASSED"
         assert await statuses(env) == []
+
+
+@pytest.mark.parametrize("kind", ["result", "policy", "organization", "schedule", "slot", "visit"])
+async def test_bookings_wait_only_for_the_remapping_of_their_own_kinds(tmp_path: Path, kind: str) -> None:
+    """An upgrade changes the mapping of results, which no booking uses."""
+    async with booking_env(tmp_path) as (env, hub):
+        await hub.identify(ANNA)
+        first, second = (await hub.free_times())[:2]
+        booking = (await hub.book(first)).booking
+        await env.database.write(lambda tx: mapping_versions.set_remap_progress(tx, kind, "new", 0))
+        codes = [(await hub.cancel(booking)).code, (await hub.book(second)).code]
+        if kind == "result":
+            assert (codes, sorted(await statuses(env))) == (["SUCCESS"] * 2, ["BOOKED", "CANCELLED"])
+        else:
+            assert (codes, await statuses(env)) == (["INTERNAL_ERROR"] * 2, ["BOOKED"])
 
 
 async def test_booking_an_already_synchronized_visit_returns_the_same_id(tmp_path: Path) -> None:

@@ -147,11 +147,11 @@ async def test_clinic_updates_the_status_of_a_visit(fer: Fer) -> None:
         error_code(await fer.call("UpdateAppointmentStatus", f"{booking_id}<Status>GONE</Status>"))
         == "SIM_UNKNOWN_STATUS"
     )
-    updated = await fer.call("UpdateAppointmentStatus", f"{booking_id}<Status>ARRIVED</Status>")
+    updated = await fer.call("UpdateAppointmentStatus", f"{booking_id}<Status>SUCCESS</Status>")
     assert updated.findtext(".//{*}Status_Code") == "SUCCESS"
-    assert error_code(
-        await fer.call("UpdateAppointmentStatus", f"{booking_id}<Status>CANCELLED</Status>")
-    ).startswith("SIM_")
+    code = error_code(await fer.call("UpdateAppointmentStatus", f"{booking_id}<Status>CANCELED</Status>"))
+    assert code.startswith("SIM_")
+    assert code != "SIM_UNKNOWN_STATUS"
 
 
 async def test_session_requires_a_matching_patient_and_expires(fer: Fer) -> None:

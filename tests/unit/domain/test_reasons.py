@@ -14,6 +14,7 @@ from medmost.domain.reasons import (
     review_reason,
     review_reasons,
     similar_linked_policy,
+    standing_cause,
     untracked_reason,
 )
 from medmost.domain.record import Observation, Pair, Reading, Rejection, Side, SideState
@@ -125,3 +126,10 @@ def test_new_read_replaces_the_stored_version_with_its_summary():
     assert (state.summary.version, state.summary.is_cancelled) == (2, True)
     apply_summary(state, read, None, None)
     assert state.presence == Presence.GONE
+
+
+def test_unserved_file_outranks_an_unseen_note_but_not_a_lost_booking():
+    flags = {"has_unseen_note": True, "has_unserved_file": True}
+    assert standing_cause(pair(has_unseen_note=True)) == "unseen_note"
+    assert standing_cause(pair(**flags)) == "unserved_file"
+    assert standing_cause(pair(**flags, lost_booking_until=1.0)) == Reason.LOST_BOOKING

@@ -7,15 +7,18 @@ from msgspec.structs import replace
 
 from medmost.domain import decisions, pairing
 from medmost.domain.appointments.answers import CANCELLED_BY_CLINIC
+from medmost.domain.canceled_results import as_shown
+from medmost.domain.merge import PlannedWrite, merge
 from medmost.domain.reasons import Reason
 from medmost.domain.record import BOTH, Observation, Pair, Problem, Reading, Side, SideState
-from medmost.domain.retractions import plan_retractions
+from medmost.domain.retractions import plan_cancellation_first, plan_for_display, plan_retractions
 from medmost.domain.states import Hold, Presence
 from medmost.domain.summaries import apply_summary, summarize, summary_of
 from medmost.domain.visibility import (
     Consent,
     Display,
     Visibility,
+    is_outdated,
     shows_outdated_copy,
     shows_wrong_copy,
     visibility,
@@ -214,7 +217,7 @@ def test_new_read_replaces_the_stored_version_with_its_summary(reading, writes):
 
 
 @pytest.mark.parametrize(
-    ("changes", "state", "behind", "is_outdated"),
+    ("changes", "state", "behind", "outdated"),
     [
         ({}, "level", "", False),
         ({}, "behind", "G", True),
@@ -223,9 +226,9 @@ def test_new_read_replaces_the_stored_version_with_its_summary(reading, writes):
         ({"closed": True}, "behind", "G", False),
     ],
 )
-def test_a_copy_is_outdated_if_it_is_displayed_and_lacks_a_change(changes, state, behind, is_outdated):
+def test_a_copy_is_outdated_if_it_is_displayed_and_lacks_a_change(changes, state, behind, outdated):
     kind = mappings()["result"].kind
-    assert shows_outdated_copy(delivered(kind, **changes), kind, state, behind) == is_outdated
+    assert shows_outdated_copy(delivered(kind, **changes), kind, state, behind) == outdated
 
 
 @pytest.mark.parametrize(
@@ -246,3 +249,36 @@ def test_reasons_decide_what_medmost_serves_itself(reasons, concealed, disclosed
         disclosed,
         answered,
     )
+
+
+def test_only_a_canceled_result_is_shown_without_values():
+    assert as_shown("result", FIELDS["result"]) == FIELDS["result"]
+    assert as_shown("result", FIELDS["result"] | CANCELLED) == CANCELLED | {"conclusion": None}
+
+
+def test_value_that_the_portal_did_not_clear_is_a_conflict_and_is_not_written_again():
+    pair = delivered(RESULT, emias=CANCELLED, gosuslugi=CANCELLED)
+    assert merge(pair, RESULT).writes[Side.GOSUSLUGI].fields == {"conclusion": None}
+    pair.review_fields = ["conclusion"]
+    merged = merge(pair, RESULT)
+    assert (merged.conflicts, merged.writes) == ({"conclusion": ("4.1", None)}, {})
+
+
+def test_copy_of_a_visit_is_canceled_once_by_its_status_alone():
+    writes = plan_for_display(delivered(VISIT), VISIT, Display.CANCELLED)
+    assert writes == {Side.GOSUSLUGI: PlannedWrite("put", CANCELLED)}
+    assert plan_for_display(delivered(VISIT, gosuslugi=CANCELLED), VISIT, Display.CANCELLED) == {}
+
+
+def test_cancellation_of_a_restricted_visit_is_sent_first_unless_the_clinic_has_it():
+    reasons = frozenset({Reason.RESTRICTED})
+    unsent = delivered(VISIT, gosuslugi=CANCELLED)
+    assert plan_cancellation_first(unsent, VISIT, reasons, 0) == {Side.EMIAS: PlannedWrite("put", CANCELLED)}
+    known = delivered(VISIT, gosuslugi=CANCELLED, emias=CANCELLED)
+    assert plan_cancellation_first(known, VISIT, reasons, 0) == {}
+
+
+@pytest.mark.parametrize("keeps_copy", [True, False])
+def test_kept_copy_is_not_outdated_by_a_footer(keeps_copy):
+    pair = delivered(RESULT, emias={"conclusion": "4.1\nЭто не диагноз."}, keeps_copy=keeps_copy)
+    assert is_outdated(pair, RESULT) is not keeps_copy

@@ -108,6 +108,14 @@ async def test_changed_note(tmp_path, before, after, word, has_task) -> None:
         assert [task.cause for task in await tasks(app, tmp_path)] == ["unseen_note"] * has_task
 
 
+async def test_task_stays_when_the_result_is_read_again(tmp_path) -> None:
+    async with published(tmp_path) as (clinic, app):
+        for change in (tube(COURIER), hemoglobin(150)):
+            clinic.put(change)
+            await verify(clinic, app, "result")
+            assert [task.cause for task in await tasks(app, tmp_path)] == ["unseen_note"]
+
+
 async def test_dismissed_task_returns_only_with_another_change(tmp_path) -> None:
     async with published(tmp_path) as (clinic, app):
         for note in (COURIER, "Отправлен в архив"):

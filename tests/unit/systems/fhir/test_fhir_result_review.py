@@ -309,6 +309,19 @@ async def test_document_is_replaced_although_a_result_is_missing(tmp_path, missi
         await replace_unserved_file(app, register, tmp_path)
 
 
+async def test_document_is_replaced_if_a_missing_result_names_its_specimen_only_in_a_panel(tmp_path) -> None:
+    clinic = clinic_with("withheld")
+    panel = observation("group", hasMember=[ref("Observation/o")], specimen=ref("Specimen/tube"))
+    clinic.put(panel, signed_report("Observation/group", id="shared", specimen=[]))
+    register = Register()
+    async with released(clinic, tmp_path, register) as (app, upgrade):
+        await register_all(app, register, tmp_path)
+        archive(clinic, "shared")
+        await (await upgrade()).run_for_command()
+        await deliver(app)
+        await replace_unserved_file(app, register, tmp_path)
+
+
 async def test_document_is_replaced_when_a_withheld_result_arrives_later(tmp_path) -> None:
     clinic = clinic_with("shared")
     register = Register()

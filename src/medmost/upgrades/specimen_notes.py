@@ -18,6 +18,7 @@ from medmost.sync.pairs.result_marks import accept_wording
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 
 _STORED_SPECIMEN: Final = re.compile(r"(?:.*/)?Specimen/([^/]+)(?:/_history/.*)?")
+_AROUND_ID: Final = re.compile(r"^#|^(?:.*/)?Observation/|/_history/.*")
 
 
 def remove_notes(work: UnitOfWork, row: PairRow) -> None:
@@ -39,7 +40,15 @@ def remove_notes(work: UnitOfWork, row: PairRow) -> None:
 
 def _specimens_of(doc: Doc) -> set[str]:
     """Return the IDs of the Specimens that a report can share. It has no trace of a panel's Specimen."""
+    if _may_have_panels(doc):
+        return {ANY_SPECIMEN}
     references = [*doc.get("specimen", ()), *(row.get("specimen", {}) for row in doc.get("contained", ()))]
     literals = [str(entry.get("reference")) for entry in references if entry.keys() - {"display"}]
     matches = [_STORED_SPECIMEN.fullmatch(literal) for literal in literals if not literal.startswith("#")]
     return {match[1] if match else ANY_SPECIMEN for match in matches} if literals else {ANY_SPECIMEN}
+
+
+def _may_have_panels(doc: Doc) -> bool:
+    """Return whether a report's stored rows differ from the Observations that it lists."""
+    listed = {_AROUND_ID.sub("", str(entry.get("reference"))) for entry in doc.get("result", ())}
+    return listed != {row.get("id") for row in doc.get("contained", ())}

@@ -309,10 +309,12 @@ async def test_document_is_replaced_although_a_result_is_missing(tmp_path, missi
         await replace_unserved_file(app, register, tmp_path)
 
 
-async def test_document_is_replaced_if_a_missing_result_names_its_specimen_only_in_a_panel(tmp_path) -> None:
+@pytest.mark.parametrize("own", [[], [ref("Specimen/plain")], [ref("#u")]])
+async def test_document_is_replaced_if_a_missing_result_names_a_specimen_in_a_panel(tmp_path, own) -> None:
     clinic = clinic_with("withheld")
     panel = observation("group", hasMember=[ref("Observation/o")], specimen=ref("Specimen/tube"))
-    clinic.put(panel, signed_report("Observation/group", id="shared", specimen=[]))
+    report = signed_report("Observation/group", id="shared", specimen=own, contained=[BLOOD])
+    clinic.put(panel, BLOOD | {"id": "plain"}, report)
     register = Register()
     async with released(clinic, tmp_path, register) as (app, upgrade):
         await register_all(app, register, tmp_path)

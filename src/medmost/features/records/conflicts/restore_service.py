@@ -13,7 +13,8 @@ from medmost.domain.states import Presence
 from medmost.domain.values.normalize import same_ignoring_case_and_spaces
 from medmost.features.common.service import deliver
 from medmost.features.records.conflicts.schemas import Resolved, RestoreValue
-from medmost.store.records import conflicts
+from medmost.operations.effects import Damage, Effect
+from medmost.store.records import conflicts, pairs
 from medmost.store.records.conflicts import StoredConflict
 from medmost.store.transaction import Transaction
 from medmost.sync.commit import finish
@@ -82,8 +83,8 @@ async def restore_value(app: App, request: RestoreValue) -> Resolved:
     return Resolved(request.id)
 
 
-def restore(tx: Transaction, app: App, request: RestoreValue) -> None:
-    """Restore a value in the caller's transaction. All validation happens before the first write.
+def restore_effect(tx: Transaction, app: App, request: RestoreValue) -> Effect:
+    """Return the effect of a restore, which overwrites the field in each system that has another value.
 
     Raises:
         Fatal: MM-CONFLICT-GONE if there is no resolved conflict with this ID. MM-CONFLICT-STALE if the value
@@ -92,21 +93,45 @@ def restore(tx: Transaction, app: App, request: RestoreValue) -> None:
     conflict = conflicts.by_id(tx, app.context.cipher, request.id)
     if conflict is None or conflict.state not in DECIDED:
         raise Fatal("MM-CONFLICT-GONE", _("there is no resolved conflict {id}").format(id=request.id))
-    work = UnitOfWork(tx, app.context, "conflict.restore", app.context.new_correlation_id())
-    work.load([conflict.pair])
-    row = work.rows.get(conflict.pair)
-    open_conflicts = work.open_conflicts.get(conflict.pair, {})
+    row = pairs.by_ids(tx, app.context.cipher, [conflict.pair]).get(conflict.pair)
     if (
         row is None
-        or conflict.field in open_conflicts
+        or conflicts.get_open(tx, app.context.cipher, conflict.pair, conflict.field)
         or request.take not in restorable_sides(app, row.pair, conflict)
     ):
         raise Fatal(
             "MM-CONFLICT-STALE",
             _("this value cannot be restored: both systems already have it, or the field has changed since"),
         )
-    value = conflict.gosuslugi if request.take == Side.GOSUSLUGI else conflict.emias
-    decisions.decide(row.pair, conflict.field, value)
+    value = _previous_value(conflict, request.take)
+    is_pending = conflict.field in row.pair.pending_decisions
+    return Effect(
+        targets=(f"conflict {conflict.id} decided at {conflict.decided_at}: restore {request.take}",),
+        damage=tuple(
+            Damage("overwrite", side.value, conflict.kind)
+            for side in BOTH
+            if is_pending or (row.pair.side(side).current or {}).get(conflict.field) != value
+        ),
+    )
+
+
+def _previous_value(conflict: StoredConflict, side: str) -> Any:
+    return conflict.gosuslugi if side == Side.GOSUSLUGI else conflict.emias
+
+
+def restore(tx: Transaction, app: App, request: RestoreValue) -> None:
+    """Restore a value in the caller's transaction. All validation happens before the first write.
+
+    Raises:
+        Fatal: See `restore_effect`.
+    """
+    request.confirm(restore_effect(tx, app, request))
+    conflict = conflicts.by_id(tx, app.context.cipher, request.id)
+    assert conflict is not None, "the effect has checked it"
+    work = UnitOfWork(tx, app.context, "conflict.restore", app.context.new_correlation_id())
+    work.load([conflict.pair])
+    row = work.rows[conflict.pair]
+    decisions.decide(row.pair, conflict.field, _previous_value(conflict, request.take))
     verdict = {"how": request.take, "reason": request.reason[:MAX_REASON_LENGTH]}
     conflicts.resolve(tx, app.context.cipher, conflict, by=request.actor, at=work.now, verdict=verdict)
     replan(work, row)

@@ -29,6 +29,7 @@ from medmost.features.records.pairs.schemas import Card, ShowCard
 from medmost.i18n.formatting import compared, format_value
 from medmost.i18n.names import Lang
 from medmost.translation import gettext as _
+from medmost.web.confirmations import said
 from medmost.web.filters import (
     MAX_DIGITS,
     TASK_FILTERS,
@@ -77,6 +78,7 @@ async def _render_conflict(
     query = parse_filters(request, *TASK_FILTERS)
     details = await ports.run(ShowConflict(id=id_, values=show_values))
     lang = page_language(request)
+    restores = {side: await ports.effect(RestoreValue(id=id_, take=side)) for side in details.former}
     if is_htmx_request(request):
         row = conflict_context(to_builtins(details), lang) | {"just_closed": details.state != "open"}
         row["undo_seconds"] = seconds_left(details.undo_until)
@@ -85,6 +87,7 @@ async def _render_conflict(
             request,
             "conflict_row.html",
             conflict=row,
+            restores=restores,
             show_values=show_values,
             error=error,
             filters=query,
@@ -98,6 +101,7 @@ async def _render_conflict(
         request,
         "conflict.html",
         conflict=conflict_context(to_builtins(details), lang),
+        restores=restores,
         other_fields=other_fields,
         baseline=format_value(details.settled, details.codes or {}, lang) if show_values else "",
         card=card,
@@ -280,13 +284,14 @@ async def undo(request: WebRequest, ports: Ports, id_: Id) -> Response[str] | Re
 async def restore(request: WebRequest, ports: Ports, id_: Id) -> Response[str] | Redirect:
     """Restore the value of one system that the decision replaced."""
     form = await request.form()
-    take = str(form.get("answer", ""))
-    reason = str(form.get("reason", ""))
+    operation = RestoreValue(id=id_, take=str(form.get("answer", "")), reason=str(form.get("reason", "")))
     try:
-        await ports.run(RestoreValue(id=id_, take=take, reason=reason))
+        await ports.run(operation)
     except MedmostError as error:
-        return await _render_conflict(request, ports, id_, error, reason=reason)
+        return await _render_conflict(request, ports, id_, error)
     if is_htmx_request(request):
         return await _render_conflict(request, ports, id_)
     query = parse_filters(request, *TASK_FILTERS)
-    return Redirect(f"/conflicts/{id_}{list_address(query, said='restored')}", status_code=303)
+    return Redirect(
+        f"/conflicts/{id_}{list_address(query, said=said(operation, 'restored'))}", status_code=303
+    )

@@ -32,6 +32,7 @@ class ReportContents(msgspec.Struct, frozen=True):
     text: str
     reply: str = ""
     filed_by: str = ""  # the operator who entered a caller's report
+    record_date: str = ""  # the date under which the citizen saw the record
 
 
 class Report(msgspec.Struct, frozen=True):

@@ -22,18 +22,21 @@ from medmost.features.citizens.citizen.choices import POLICY_HELP_LABELS
 from medmost.features.citizens.citizen.consent import ConsentDocument
 from medmost.features.citizens.citizen.export import PolicyCopy
 from medmost.features.citizens.citizen.gateway_login import GatewayLogin
+from medmost.features.citizens.citizen.misleading_copies import MisleadingCopies, misleading_copies
 from medmost.features.citizens.citizen.policies import (
     PolicyChoice,
     can_renew,
     choices_of,
     consent_barrier,
+    find_choice,
+    is_id_of,
     may_type_number,
     replaces_representative,
     typed_choice,
 )
 from medmost.features.citizens.citizen.receipts import Receipt, receipts_of
 from medmost.features.citizens.citizen.reports_service import OwnReport
-from medmost.features.citizens.citizen.sessions import CitizenSession, CitizenSessions
+from medmost.features.citizens.citizen.sessions import Action, CitizenSession, CitizenSessions
 from medmost.features.citizens.citizen.sign_in_failures import SignInMonitor
 from medmost.features.citizens.citizen.verification import is_holder, is_linked_to_other_person
 from medmost.features.citizens.links import families
@@ -164,6 +167,24 @@ class CitizenService:
             await self._database.write(lambda tx: families.move_misplaced_links(tx, self._context, holders))
         return await self._database.read(lambda tx: choices_of(tx, self._context, _holders(session)))
 
+    async def choice(self, session: CitizenSession, target: int | str) -> PolicyChoice:
+        """Return the policy at a position or with an ID. Raises Refused MM-LINK-FORM if there is none."""
+        choice = find_choice(self._context, await self.choices(session), target)
+        if choice is None:
+            raise invalid_form()
+        return choice
+
+    async def misleading(
+        self, session: CitizenSession, choices: list[PolicyChoice]
+    ) -> list[MisleadingCopies]:
+        """Return what Gosuslugi shows wrongly under each policy."""
+
+        def read(tx: Transaction) -> list[MisleadingCopies]:
+            receipts = receipts_of(tx, self._context, _holders(session))
+            return [misleading_copies(tx, self._context, choice, receipts) for choice in choices]
+
+        return await self._database.read(read)
+
     def document(self, lang: Lang) -> ConsentDocument:
         # A consent must name the data controller. Existing consents can still be withdrawn without one.
         if not self.terms.legal.operator:
@@ -182,7 +203,7 @@ class CitizenService:
 
     async def policy_history(self, session: CitizenSession, index: int, lang: Lang) -> history.PolicyHistory:
         """Return the records of a linked policy and the reasons why some may be missing."""
-        choice = _chosen(await self.choices(session), index)
+        choice = await self.choice(session, index)
         if choice.obstacle or choice.link is None:
             return history.PolicyHistory([], 0, [])
         status = await self._sync_status()
@@ -194,7 +215,7 @@ class CitizenService:
         self, session: CitizenSession, index: int
     ) -> tuple[PolicyChoice, links.StoredLink, str]:
         """Return a policy, its current or last withdrawn link, and the text of an online consent."""
-        choice = _chosen(await self.choices(session), index)
+        choice = await self.choice(session, index)
         link = choice.link or next(
             (
                 receipt.link
@@ -226,10 +247,10 @@ class CitizenService:
         return await self._database.read(read)
 
     async def reportable(
-        self, session: CitizenSession, index: int, pair: int, topic: Topic
+        self, session: CitizenSession, target: int | str, pair: int, topic: Topic
     ) -> history.SentRecord:
         """Return the record that the citizen is about to report. Raises Refused if they cannot see it."""
-        choice = self._linked(await self.choices(session), index)
+        choice = await self._linked(session, target)
 
         def read(tx: Transaction) -> history.SentRecord:
             row = reports_service.reportable_row(tx, self._context, choice, pair, topic)
@@ -254,7 +275,7 @@ class CitizenService:
 
     # Actions
     async def accept_consent(
-        self, session: CitizenSession, index: int, digest: str, lang: Lang, typed: str = ""
+        self, session: CitizenSession, target: int | str, digest: str, lang: Lang, typed: str = ""
     ) -> int:
         """Verify and link a policy after the citizen accepts the document with the hash `digest`.
 
@@ -264,7 +285,7 @@ class CitizenService:
         the policy cannot be linked, and Transient if EMIAS does not respond. Nothing is linked in either
         case.
         """
-        choice = _chosen(await self.choices(session), index)
+        choice = await self.choice(session, target)
         document = self.document(lang)
         if not _equal(document.sha256, digest):
             raise rejection("MM-LINK-CONSENT", _("the text of the consent has changed: please read it again"))
@@ -282,6 +303,7 @@ class CitizenService:
         if choice.link is not None and not choice.obstacle:
             link_id = choice.link.id
             await self._database.write(lambda tx: self._renew(tx, link_id, choice, document, representative))
+            session.last_action = Action("linked", choice.holder, target, link_id)
             return link_id
         if choice.other:
             raise rejection(
@@ -292,6 +314,7 @@ class CitizenService:
             await self._verify_holder(_account(session), choice.holder, policy)
         id_ = await self._database.write(lambda tx: self._open(tx, choice, document, representative))
         log.info("a citizen linked a policy", link=id_)
+        session.last_action = Action("linked", choice.holder, target, id_)
         if self._engine.running:  # confirm the link now, because a long history takes many seconds to read
             task = asyncio.create_task(self._catch_up(choice.number))
             self._backlog_reads.add(task)
@@ -300,17 +323,26 @@ class CitizenService:
             await self._catch_up(choice.number)
         return id_
 
-    async def withdraw(self, session: CitizenSession, index: int) -> None:
-        """Revoke the link and store its receipt. Medical records are erased, but the policy still syncs."""
-        link = self._linked(await self.choices(session), index).link
-        if link is not None:
-            receipt = partial(store_receipt, link_id=link.id, consequences=consequences_of(self.terms))
-            await withdraw_durably(self._context, self._database, link.id, CITIZEN, receipt)
-            log.info("a citizen withdrew", link=link.id)
+    async def withdraw(self, session: CitizenSession, target: int | str) -> None:
+        """Revoke the link and store its receipt. Medical records are erased, but the policy still syncs.
 
-    async def report(self, session: CitizenSession, index: int, pair: int, topic: Topic, text: str) -> int:
+        A repeated withdrawal changes nothing. Raises Refused MM-LINK-NONE if there has been no link.
+        """
+        choice = find_choice(self._context, await self.choices(session), target)
+        if choice is None or choice.link is None:
+            session.last_action = await self._earlier_withdrawal(session, target, choice)
+            return
+        link = choice.link
+        session.last_action = Action("withdrawn", choice.holder, target, link.id)
+        receipt = partial(store_receipt, link_id=link.id, consequences=consequences_of(self.terms))
+        await withdraw_durably(self._context, self._database, link.id, CITIZEN, receipt)
+        log.info("a citizen withdrew", link=link.id)
+
+    async def report(
+        self, session: CitizenSession, target: int | str, pair: int, topic: Topic, text: str
+    ) -> int:
         """Report a record and return the report's ID. Raises Refused (see `reports.submit`)."""
-        choice = self._linked(await self.choices(session), index)
+        choice = await self._linked(session, target)
         id_ = await self._database.write(
             lambda tx: reports_service.submit(
                 tx, self._context, choice, author=_account(session), pair=pair, topic=topic, text=text
@@ -318,6 +350,7 @@ class CitizenService:
         )
         await reports_service.make_durable(self._database, self._context, id_)
         log.info("a citizen reported a record", report=id_, topic=topic.value)
+        session.last_action = Action(topic.value, choice.holder, target, id_)
         return id_
 
     async def close(self) -> None:
@@ -437,18 +470,45 @@ class CitizenService:
             log.warning("reading the backlog of a new link failed, will retry", code=code)
             self._engine.pending_reads.update(BOTH)
 
-    @staticmethod
-    def _linked(choices: list[PolicyChoice], index: int) -> PolicyChoice:
-        choice = _chosen(choices, index)
-        if choice.link is None:
+    async def _linked(self, session: CitizenSession, target: int | str) -> PolicyChoice:
+        choice = find_choice(self._context, await self.choices(session), target)
+        if choice is None or choice.link is None:
             raise _not_linked()
         return choice
 
+    async def _earlier_withdrawal(
+        self, session: CitizenSession, target: int | str, choice: PolicyChoice | None
+    ) -> Action:
+        last = session.last_action
+        if last is not None and (last.name, last.target) == ("withdrawn", target):
+            return last  # a former representative gets no receipt
+        for receipt in await self.receipts(session):
+            is_holders = choice is not None and choice.holder.oid == receipt.holder.oid
+            if is_holders or is_id_of(self._context, target, receipt.holder, receipt.link):
+                return Action("withdrawn", receipt.holder, target, receipt.link.id)
+        raise _not_linked()
 
-def _chosen(choices: list[PolicyChoice], index: int) -> PolicyChoice:
-    if not 0 <= index < len(choices):
-        raise _not_confirmed()
-    return choices[index]
+
+def confirmation_of(
+    action: Action | None, choices: list[PolicyChoice], reports: list[OwnReport]
+) -> Action | None:
+    """Return the action if its confirmation is still true."""
+    if action is None:
+        return None
+    linked = [choice for choice in choices if choice.link and choice.holder.oid == action.holder.oid]
+    if action.name == "withdrawn":
+        is_true = not linked
+    elif action.name == "linked":
+        is_true = any(
+            choice.link and choice.link.id == action.id and not choice.obstacle for choice in linked
+        )
+    else:
+        is_true = any(item.report.id == action.id and item.report.decided_at is None for item in reports)
+    return action if is_true else None
+
+
+def invalid_form() -> Refused:
+    return rejection("MM-LINK-FORM", _("reload the page and try again"))
 
 
 def _holders(session: CitizenSession) -> tuple[EsiaPolicyHolder, ...]:

@@ -15,6 +15,7 @@ from typing import Final
 import msgspec
 
 from medmost.systems.gosuslugi.login import EsiaAccount
+from medmost.systems.gosuslugi.policy_holders import EsiaPolicyHolder
 
 IDLE_SECONDS = 15 * 60.0
 LIFETIME_SECONDS = 60 * 60.0
@@ -28,6 +29,15 @@ REJECTION_WINDOW_SECONDS = 3600.0
 """The rate limit for failed policy verifications per account, which prevents guessing."""
 
 
+class Action(msgspec.Struct, frozen=True):
+    """What a citizen has done. `id` is that of the link or of the report."""
+
+    name: str  # a key of `DONE_LABELS`
+    holder: EsiaPolicyHolder
+    target: int | str
+    id: int
+
+
 class CitizenSession(msgspec.Struct, kw_only=True):
     """A browser session. `account` is None until ЕСИА has authenticated the user."""
 
@@ -39,6 +49,7 @@ class CitizenSession(msgspec.Struct, kw_only=True):
     last_seen_at: float
     mark: str = ""  # the CSRF token for forms
     account: EsiaAccount | None = None
+    last_action: Action | None = None
 
 
 class CitizenSessions:

@@ -239,8 +239,7 @@ async def test_repeated_withdrawal_does_not_reach_the_childs_link(site):
     await site.agree(parent, FIRST)
     await site.agree(parent, at=1)
     await site.pages.withdraw(parent, 0)
-    with pytest.raises(Refused, match="MM-LINK-NONE"):
-        await site.pages.withdraw(parent, 0)
+    await site.pages.withdraw(parent, 0)
     assert await site.accounts() == ["2"]
 
 

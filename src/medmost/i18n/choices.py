@@ -24,6 +24,7 @@ PAIR_STATE_LABELS: Final = Choices(
         "restricted": Label("withheld from the patient"),
         "recalled": Label("canceled before it was sent"),
         "not_connected": Label("clinic not connected"),
+        "discarded": Label("delivery discarded"),
         "closed": Label("closed"),
         "insurance": Label("FERZL differs"),
         "outdated": Label("outdated copies on display"),

@@ -94,6 +94,11 @@ def fetch(folder: Path | None, request: Request[T]) -> T:
         raise exit_for_error(Fatal("MM-CLI-OPERATION", message)) from error
 
 
+def is_interactive(json: bool) -> bool:
+    """Return whether a user, and not a script, runs the command."""
+    return not json and sys.stdin.isatty() and sys.stdout.isatty()
+
+
 def ask_in_terminal(
     folder: Path | None, request: WriteOperation[Any], json: bool, *, always: bool = False
 ) -> None:
@@ -106,7 +111,7 @@ def ask_in_terminal(
     from medmost.i18n.effects import effect_warnings
     from medmost.operations.effects import Effect
 
-    if json or not (sys.stdin.isatty() and sys.stdout.isatty()):
+    if not is_interactive(json):
         return
     effect = msgspec.convert(perform(folder, request, preview=True)[1], Effect)
     if not effect.is_empty and (always or effect.asks):

@@ -19,7 +19,7 @@ CONFIRMATION_LABELS: Final = Choices(
         "alike": Label("Applied to all similar conflicts."),
         "another": Label("Saved: this is another person, so the link does not apply."),
         "brake": Label("Synchronization resumed."),
-        "brake_partly": Label("The selected changes are being sent. The rest are still waiting."),
+        "brake_partly": Label("These changes are being sent. The rest are still held."),
         "brake_proposed": Label("Nothing has been sent yet. A shift lead must approve the deletions."),
         "bulk_done": Label("The bulk action is done."),
         "bulk_none": Label("Nothing is selected."),

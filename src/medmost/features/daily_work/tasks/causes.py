@@ -100,6 +100,14 @@ CAUSES: Final = {
         Label("a wrong or outdated copy awaits withdrawal"), "", _AUTOMATIC, severity=CRITICAL
     ),
     **_review(
+        "discarded",
+        "MM-DELIVERY-DEAD",
+        Label(
+            "The record is not sent until it changes or you check it again. If its copy was removed, the "
+            "citizen may have read outdated values."
+        ),
+    ),
+    **_review(
         "correction_held",
         "MM-CORRECTION-HELD",
         Label("The citizen may have read the old values. Fix the cause so that the correction is sent."),

@@ -182,9 +182,12 @@ def conflicts_resolve(
         print_error(Fatal("MM-CLI-RESOLVE", _("specify either --take gosuslugi|emias or --set FIELD=VALUE")))
         raise typer.Exit(2)
     if alike and take is not None:
-        run_and_print(config, ResolveAlike(id=id_, take=take), json, at_terminal=print_bulk_result)
+        for_group = ResolveAlike(id=id_, take=take)
+        ask_in_terminal(config, for_group, json)
+        run_and_print(config, for_group, json, at_terminal=print_bulk_result)
     field, __, value = (set_ or "").partition("=")
     request = ResolveConflict(id=id_, take=take, field=field, value=value or None)
+    ask_in_terminal(config, request, json)
     run_and_confirm(config, request, json)
 
 

@@ -63,7 +63,8 @@ class InvalidField(Struct, kw_only=True):
 class PairSummary(Struct, kw_only=True):
     """A list entry for a pair. The key is masked.
 
-    In the state `withheld`, `withheld_for` is `restricted`, `recalled` or `not_connected`.
+    In the state `withheld`, `withheld_for` is `restricted`, `recalled` or `not_connected`. In the state
+    `refused`, it is `discarded` if an operator has discarded the delivery.
     """
 
     pair: int

@@ -133,6 +133,8 @@ def pair_line(app: App, row: PairRow, values: bool = False) -> PairSummary:
 
 
 def _withheld_for(row: PairRow) -> str | None:
+    if row.state == PairState.REFUSED and Reason.DISCARDED in review_reasons(row.pair):
+        return Reason.DISCARDED.value
     if row.state != PairState.WITHHELD:
         return None
     reasons = reasons_of(row.pair)

@@ -93,6 +93,26 @@ def test_doctors_can_release_two_encounters_at_once(tmp_path):
         site.run(lambda: site.until_copied(names, NOTICED_SECONDS), as_service=True)
 
 
+def test_encounters_that_lose_their_labels_in_one_transaction_hold_only_their_records(tmp_path):
+    names = [f"e{n}" for n in range(6)]
+    with installation(tmp_path, "fhir") as site:
+        for name in names:
+            put(site, encounter(name, **label("V")), result(name, encounter=ref(f"Encounter/{name}")))
+        put(site, encounter(), result("plain"))
+        site.command("sync")
+        put(site, *map(encounter, names))
+
+        async def scenario():
+            await site.until(lambda: site.app.context.schema_watch.held, NOTICED_SECONDS)
+            put(site, result("new"), result("plain", **label("V")))
+            await site.until(lambda: set(site.copies()) == {"new"}, 900)
+            (hold,) = await site.app.database.read(drift.active)
+            assert (await site.operate("mapping.drift.end", ids=[hold.id]))[0] == 0
+            await site.until_copied(names, 300)
+
+        site.run(scenario, as_service=True)
+
+
 @pytest.mark.parametrize("type_", ["Encounter", "ServiceRequest"])
 @pytest.mark.parametrize("remedy", ["scope", "unavailable"])
 @pytest.mark.ci_variants(every=3)

@@ -8,6 +8,7 @@ import pytest
 
 from medmost.domain.record import Side
 from medmost.features.setup.checks.connectivity import check
+from medmost.sync.rereads.verification import Verification
 from medmost.systems.fhir.normalize import episodes
 from support.documents.clinic import CHANNELS, deliver, load_dictionaries, send_documents, sign_all
 from support.documents.fhir_laboratory import laboratory, signed_report
@@ -27,6 +28,7 @@ from support.memory.fhir_clinic import (
     ref,
     report,
 )
+from support.memory.fhir_upgrade import AUDIT
 from support.memory.upgrades import run_step
 
 DURING = {"encounter": ref("Encounter/e")}
@@ -153,6 +155,35 @@ async def test_queued_vaccination_of_an_earlier_release_is_checked(tmp_path, cod
         await deliver(app)
         await app.synchronize()
         assert len(app.gosuslugi.refs("vaccination")) == count
+
+
+@pytest.mark.parametrize(
+    "resources",
+    [
+        [patient(), encounter(**label("V")), immunization(**DURING)],
+        [patient(**label("NOPAT")), result(), immunization()],
+    ],
+)
+async def test_published_records_are_verified_right_after_the_upgrade(tmp_path, resources) -> None:
+    clinic = FhirClinic(*resources)
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(episodes, "query_of", lambda *_: None)
+        async with clinic.synchronized(tmp_path) as app:
+            patch.undo()
+            verification = Verification(app.engine.pollers[Side.EMIAS], FILE, clinic.system._settings, AUDIT)
+
+            async def count_copies() -> int:
+                app.context.clock.skipped_seconds += 1
+                await verification.run_due("all")
+                await app.synchronize()
+                return len(app.gosuslugi.refs("result") + app.gosuslugi.refs("vaccination"))
+
+            assert await count_copies() > 0
+            await run_step(app, "upgrade.episodes")
+            assert await count_copies() == 0
+            clinic.server.requested_urls.clear()
+            await verification.run_due("all")
+            assert clinic.server.requested_urls == []
 
 
 async def test_server_without_encounters_holds_nothing() -> None:

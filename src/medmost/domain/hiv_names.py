@@ -62,15 +62,21 @@ _NAME: Final = re.compile(
 
 
 def _spellings(letter: str) -> str:
-    """Return a character class with the upper-case letters that are folded like this one."""
+    """Return the upper-case letters that are folded like this one."""
     folded = _folded(letter)
-    return f"[{folded}{''.join(chr(code) for code, to in _LOOKALIKES.items() if to == ord(folded))}]"
+    return folded + "".join(chr(code) for code, to in _LOOKALIKES.items() if to == ord(folded))
+
+
+def _branches(part: str) -> list[str]:
+    """Return the patterns of a part. Each starts with a literal, so that `re` skips all other letters."""
+    rest = "".join(f"[{_spellings(letter)}]" for letter in part[1:])
+    return [first + rest for first in _spellings(part[0])]
 
 
 _HINT: Final = re.compile(
     "|".join(
         [
-            *("".join(map(_spellings, part)) for part in ("вич", "hiv", "спид", "дефиц", "defic")),
+            *(branch for part in ("вич", "hiv", "спид", "дефиц", "defic") for branch in _branches(part)),
             r"Ф[^|]{0,20}50",
             *(chr(code) for code, to in _LOOKALIKES.items() if to is None),
         ]

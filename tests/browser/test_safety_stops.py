@@ -124,6 +124,7 @@ async def test_clinic_is_disconnected_and_connected(tmp_path: Path, browser: Mon
         await admin.set_viewport_size({"width": 390, "height": 800})
         assert await has_no_overflow(admin)
         await admin.get_by_role("button", name="Утвердить").click()
+        await admin.get_by_role("dialog").get_by_role("button", name="Утвердить").click()
         await expect(admin.get_by_role("status")).to_contain_text("Подключено")
         assert await published_after() == ["before", "during"]
         await expect(notice).to_have_count(0)

@@ -36,6 +36,9 @@ from medmost.features.setup.checks import schemas as checks
 from medmost.web.params import After, OneKind, ShortText
 from medmost.web.route_factory import route
 
+ProposalIds = Annotated[
+    str | None, QueryParameter(max_length=500, description="The IDs of the proposals, separated by spaces")
+]
 CorrelationId = Annotated[
     str | None,
     QueryParameter(
@@ -197,11 +200,14 @@ ROUTES: Final = (
     # stages, pauses, mappings
     route("GET /api/v1/stages", stages.ShowStages, "settings"),
     route("PUT /api/v1/stages/{kind:str}", stages.SetStage, "settings", body=("stage",)),
-    route("POST /api/v1/stages/{kind:str}/approve", stages.ApproveStage, "settings"),
+    route("POST /api/v1/stages/{kind:str}/approve", stages.ApproveStage, "settings",
+          query={"seen": ProposalIds}),
     route("POST /api/v1/stages/{kind:str}/cancel", stages.CancelTrial, "settings"),
+    route("POST /api/v1/stages/{kind:str}/restart", stages.RestartTrial, "settings"),
     route("POST /api/v1/pause", stages.SetPause, "settings", body=("paused", "kind", "reason", "minutes")),
     route("GET /api/v1/clinics/connections", clinics.ListClinicConnections, "settings"),
-    route("POST /api/v1/clinics/connect", clinics.ConnectClinics, "settings", body=("clinics", "kind")),
+    route("POST /api/v1/clinics/connect", clinics.ConnectClinics, "settings",
+          body=("clinics", "kind", "seen")),
     route("GET /api/v1/clinics/proposals", clinics.ListConnectionProposals, "settings"),
     route("POST /api/v1/clinics/reject", clinics.RejectConnection, "settings", body=("clinics", "kind")),
     route("POST /api/v1/clinics/disconnect", clinics.DisconnectClinics, "settings", body=("clinics", "kind")),
@@ -219,7 +225,7 @@ ROUTES: Final = (
     route("GET /api/v1/mappings", mappings.ShowTables, "mappings", query={"lang": Lang}),
     route("POST /api/v1/mappings/{kind:str}/try", mappings.TryMapping, "mappings", body=("side", "document")),
     route("GET /api/v1/mappings/changes", mappings.DiffMappings, "mappings"),
-    route("POST /api/v1/mappings/changes", mappings.ApplyMappings, "mappings", body=("kind",)),
+    route("POST /api/v1/mappings/changes", mappings.ApplyMappings, "mappings", body=("kind", "seen")),
     route("GET /api/v1/crosswalks", mappings.ListCrosswalks, "mappings"),
     route("GET /api/v1/crosswalks/{name:str}", mappings.ShowCrosswalk, "mappings"),
     route("GET /api/v1/drift", mappings.ShowDrift, "mappings"),

@@ -117,6 +117,7 @@ ACTION_LABELS: Final = Choices(
         "silence_end": Label("Notifications unmuted"),
         "stage_back": Label("Stage rolled back automatically"),
         "stage_proposed": Label("Stage proposed"),
+        "stage_withdrawn": Label("Stage proposal withdrawn"),
         "stage_set": Label("Stage changed"),
         "system_try": Label("System capabilities tested"),
         "task_accept": Label("Records accepted as they are"),

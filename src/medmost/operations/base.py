@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from functools import cached_property
 from typing import Annotated, Any, ClassVar, Final, Generic, TypedDict, TypeVar, get_args
 
@@ -10,7 +10,7 @@ import msgspec
 
 from medmost.domain.errors import Fatal
 from medmost.files.output import OutputFile
-from medmost.operations.effects import Effect
+from medmost.operations.effects import ASK, Effect, combined
 from medmost.operations.rights import Right
 from medmost.translation import gettext as _
 
@@ -114,6 +114,18 @@ class WriteOperation(Request[ResponseT], kw_only=True, dict=True):
         effect.check(self.seen)
         self.applied.append(effect)
         return not effect.is_empty
+
+    def confirm_all(self, parts: Sequence[Effect]) -> None:
+        """Like `confirm` for the combined effect, but `seen` may list the digest of each part instead."""
+        whole = combined(parts)
+        seen = self.seen
+        if seen is not None:
+            listed = seen.split()
+            missing = [part.digest for part in parts if not part.is_empty and part.digest not in listed]
+            if all(ASK + digest in listed for digest in missing):
+                seen += f" {ASK if missing else ''}{whole.digest}"
+        whole.check(seen)
+        self.applied.append(whole)
 
 
 def decode(request: type[R], args: dict[str, Any]) -> R:

@@ -8,13 +8,13 @@ from __future__ import annotations
 
 import hashlib
 from collections import Counter
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from typing import Final, Literal
 
 from msgspec import Struct, json
 
 from medmost.domain.errors import Fatal
-from medmost.translation import EMPTY, Message
+from medmost.translation import EMPTY, Message, join
 from medmost.translation import gettext as _
 
 ASK: Final = "?"
@@ -88,6 +88,16 @@ class Unconfirmed(Fatal):
     def __init__(self, code: str, message: Message, effect: Effect) -> None:
         super().__init__(code, message)
         self.effect = effect
+
+
+def combined(parts: Sequence[Effect]) -> Effect:
+    """Return the effect of several changes that are made together."""
+    return Effect(
+        targets=tuple(target for part in parts for target in part.targets),
+        damage=total_damage(damage for part in parts for damage in part.damage),
+        losses=tuple(loss for part in parts for loss in part.losses),
+        summary=join(" ", (part.summary for part in parts if part.summary.en)),
+    )
 
 
 def total_damage(parts: Iterable[Damage]) -> tuple[Damage, ...]:

@@ -72,6 +72,7 @@ CONFIRMATION_LABELS: Final = Choices(
         "sessions": Label("The other sessions have ended."),
         "signed": Label("The result is signed off."),
         "stage": Label("The stage is changed."),
+        "trial_restarted": Label("The trial is restarted."),
         "undone": Label("Undone. Nothing was sent."),
         "user_prepared": Label(
             "No user has signed in under this name yet. The clinic will apply at the first OpenID sign-in."

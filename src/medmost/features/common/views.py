@@ -13,6 +13,7 @@ from medmost.features.daily_work.status.schemas import ShowMark
 from medmost.features.records.pairs.schemas import NamePairs
 from medmost.features.rollout.stages.schemas import SetPause, ShowStages
 from medmost.i18n.formatting import record_label
+from medmost.web.confirmations import said
 from medmost.web.filters import MAX_DIGITS
 from medmost.web.guards import WebRequest, optional_user, page_language
 from medmost.web.ports import ConsolePorts
@@ -44,14 +45,14 @@ async def kinds_of(ports: ConsolePorts) -> list[str]:
 
 
 async def apply_pause_form(request: WebRequest, ports: ConsolePorts, of: str | None) -> str:
-    """Pause or resume a kind or a system as the submitted form specifies. Return "paused" or "resumed"."""
+    """Pause or resume a kind or a system as the submitted form specifies. Return the `said` parameter."""
     form = await request.form()
     paused = form.get("act") == "pause"
     minutes = str(form.get("minutes", ""))
-    pause = SetPause(paused=paused, kind=of, reason=str(form.get("reason", "")))
+    pause = SetPause(paused=paused, kind=of, reason=str(form.get("reason", "")), only_extends=True)
     if paused and minutes.strip():
         is_valid = minutes.isascii() and minutes.isdigit() and len(minutes) < MAX_DIGITS
         # The service rejects 0, so invalid input cannot start a longer pause than the user intended.
         pause.minutes = int(minutes) if is_valid else 0
     await ports.run(pause)
-    return "paused" if paused else "resumed"
+    return said(pause, "paused" if paused else "resumed")

@@ -31,6 +31,7 @@ from medmost.features.reconciliation.runs.schemas import (
     StartRun,
 )
 from medmost.i18n.formatting import compared, format_value
+from medmost.web.confirmations import said
 from medmost.web.csv_export import XLSX
 from medmost.web.guards import WebRequest, page_language
 from medmost.web.params import Id, Ports
@@ -50,13 +51,15 @@ async def _render_runs(request: WebRequest, ports: ConsolePorts) -> Response[str
     completed_audits = [
         item for item in reversed(runs_by_type["audit"]) if item.state == "done" and item.summary
     ]
+    kinds = await kinds_of(ports)
     return render_screen(
         request,
         "runs.html",
         runs_by_type=runs_by_type,
         has_active_runs=has_active_runs,
         completed_audits=completed_audits,
-        kinds=await kinds_of(ports),
+        kinds=kinds,
+        migrations=await ports.effects([StartRun("migration", kind) for kind in (None, *kinds)]),
         run_list_labels=RUN_LIST_LABELS,
         run_state_labels=RUN_STATE_LABELS,
         total_labels=TOTAL_LABELS,
@@ -89,8 +92,9 @@ async def migrate(request: WebRequest, ports: Ports) -> Redirect:
 
 async def _queue_run(request: WebRequest, ports: ConsolePorts, what: str) -> Redirect:
     kind = str((await request.form()).get("kind", "")) or None
-    await ports.run(StartRun(what=what, kind=kind))
-    return Redirect("/runs?said=run_asked", status_code=303)
+    operation = StartRun(what=what, kind=kind)
+    await ports.run(operation)
+    return Redirect(f"/runs?said={said(operation, 'run_asked')}", status_code=303)
 
 
 @post("/runs/{what:str}/{id_:int}/sign", include_in_schema=False, opt={"right": Right.SIGN}, status_code=303)

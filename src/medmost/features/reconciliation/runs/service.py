@@ -11,7 +11,7 @@ import orjson
 
 from medmost.app import App
 from medmost.domain.errors import Fatal
-from medmost.features.common.service import append_journal_entry, resolve_kinds
+from medmost.features.common.service import append_journal_entry, kind_heading, resolve_kinds
 from medmost.features.reconciliation.runs import store as runs
 from medmost.features.reconciliation.runs.schemas import (
     ListRuns,
@@ -22,9 +22,13 @@ from medmost.features.reconciliation.runs.schemas import (
     SignRun,
     StartRun,
 )
+from medmost.mapping.version import kind_hash
+from medmost.operations.effects import Effect, Loss
+from medmost.store.controls import stages
 from medmost.store.history import journal
 from medmost.store.transaction import Transaction
 from medmost.translation import gettext as _
+from medmost.translation import join
 
 MAX_LISTED_RUNS = 500
 
@@ -54,6 +58,31 @@ async def show_run(app: App, request: ShowRun) -> ReportedRun:
     return ReportedRun(**_response_fields(run, app.context.clock.now()), report=report)
 
 
+def migration_effect(tx: Transaction, app: App, request: StartRun) -> Effect:
+    """Return the effect of queueing a migration. It is empty if the same migration is already queued."""
+    latest = next(iter(runs.newest(tx, "migration", limit=1)), None)
+    if latest and latest.state == "asked" and latest.wish.get("kind") == request.kind:
+        return Effect()
+    current = stages.stages(tx)
+    kinds = resolve_kinds(app, request.kind)
+    written = [kind for kind in kinds if current[kind].stage.share]
+    warning = _(
+        "Creates, overwrites and deletes records in both systems until they match: {kinds}. "
+        "To count these changes first, plan a migration."
+    ).format(kinds=join(", ", (kind_heading(app, kind) for kind in written)))
+    return Effect(
+        targets=(
+            f"migration after {latest.id if latest else None}",
+            *(
+                f"{kind} at {current[kind].stage}, {kind_hash(app.context.mappings[kind].rule)}"
+                for kind in kinds
+            ),
+        ),
+        losses=(Loss("migration", warning),) if written else (),
+        summary=_("Runs a migration, which reads both systems in full."),
+    )
+
+
 async def start_run(app: App, request: StartRun) -> dict[str, int]:
     """Queue a run and return its ID immediately. The scheduler starts it within seconds if it is idle."""
     what = _parse_run_type(request.what)
@@ -61,6 +90,8 @@ async def start_run(app: App, request: StartRun) -> dict[str, int]:
     options = {name: value for name in ("kind", "repair") if (value := getattr(request, name))}
 
     def write(tx: Transaction) -> int:
+        if what == "migration" and not request.confirm(migration_effect(tx, app, request)):
+            return runs.newest(tx, what, limit=1)[0].id
         entry = {"act": f"{what}.ask", "actor": request.actor, **options}
         append_journal_entry(tx, app, entry)
         return runs.enqueue(tx, what, request.actor, options, app.context.clock.now())

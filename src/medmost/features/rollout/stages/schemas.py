@@ -17,7 +17,7 @@ class KindState(Struct, kw_only=True):
     """The rollout state of a kind.
 
     `brake` is the reason for an active safety stop. `pause` contains the author, start, end and reason of an
-    active pause. `possible` lists the stages that can currently be selected.
+    active pause. An approval that gives `proposal_id` as `seen` applies only to this proposal.
     """
 
     stage: str
@@ -25,9 +25,9 @@ class KindState(Struct, kw_only=True):
     paused: bool
     pause: dict[str, str] | None
     proposal: Proposal | None
+    proposal_id: str | UnsetType = UNSET
     proposal_cancels_trial: bool = False
     can_cancel_trial: bool = False
-    possible: list[str] | UnsetType = UNSET
     warnings: list[LocalizedText] | UnsetType = UNSET  # about the current or the proposed stage
 
 
@@ -35,14 +35,13 @@ class KindState(Struct, kw_only=True):
 class ShowStages(Request[dict[str, KindState]]):
     """Get the stage, safety stop and pause of each data type"""
 
-    possible: bool = False
-
 
 @operation("stage.set", Right.SETTINGS)
 class SetStage(WriteOperation[dict[str, str]]):
     """Change the stage of a data type
 
     `kind` is a data type, a comma-separated list or `all`. If one data type is rejected, none is changed.
+    Setting the current stage only withdraws a pending proposal.
     Deletions held by a safety stop still need a second user's approval, unless the request comes from the
     command line.
     """
@@ -55,7 +54,8 @@ class SetStage(WriteOperation[dict[str, str]]):
 class ApproveStage(WriteOperation[dict[str, str]]):
     """Approve a stage that another user proposed
 
-    `kind` is a data type, a comma-separated list, or `all` for every pending proposal.
+    `kind` is a data type, a comma-separated list, or `all` for every pending proposal. If `seen` is given, it
+    must list the ID of each proposal, separated by spaces.
     """
 
     kind: str
@@ -69,6 +69,19 @@ class CancelTrial(WriteOperation[dict[str, str]]):
     """
 
     kind: str
+
+
+@operation("stage.restart", Right.SETTINGS)
+class RestartTrial(WriteOperation[dict[str, str]]):
+    """Restart a trial with the current criteria and no comparisons
+
+    `kind` is a data type, a comma-separated list, or `all` for every data type in a trial stage.
+    """
+
+    kind: str
+
+
+StageRequest = SetStage | ApproveStage | CancelTrial | RestartTrial
 
 
 class GateCondition(Struct, kw_only=True):
@@ -172,6 +185,7 @@ class SetPause(WriteOperation[dict[str, list[str]]]):
     kind: Short | None = None
     reason: Short = ""
     minutes: int | None = None
+    only_extends: bool = False  # a page did not show the pause that this one would replace
 
 
 class ChannelReset(Struct):

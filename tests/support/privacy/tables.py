@@ -18,7 +18,7 @@ END_WITH_ERASURE = """
 """.split()
 """An erasure deletes the rows that refer to the patient, or to one of the patient's pairs or links."""
 
-END_WITH_RETENTION = "booking inbox task_note".split()
+END_WITH_RETENTION = "booking inbox link_attempt task_note".split()
 """No row about a patient remains after the longest retention period."""
 
 STAY_WITHOUT_VALUES = {

@@ -1,6 +1,6 @@
 """Close the walk-in slots, and the free slots of another time zone, that releases up to 0.11.0 have offered.
 
-Visits are left to verification, which reads the upcoming ones often.
+Visits are left to verification, whose safety stop lets a clinic in Moscow's zone confirm that zone first.
 """
 
 from __future__ import annotations

@@ -17,7 +17,6 @@ from medmost.domain.traffic.priorities import URGENT_RANK
 from medmost.domain.traffic.rate_limits import MAX_FAST_RETRIES
 from medmost.domain.visibility import is_on_display
 from medmost.domain.wait_reasons import REQUESTED_WAIT_REASONS, WaitReason
-from medmost.mapping.time_zones import is_other_zone
 from medmost.store.records.deliveries import Delivery
 from medmost.store.records.pairs import PairRow
 from medmost.sync.pairs.clinics import clinic_of
@@ -99,8 +98,6 @@ def _triggers(pair: Pair, kind: Kind, side: Side, plan: Plan) -> list[str]:
     reasons = plan.visibility.reasons if plan.retracts and plan.visibility else ()
     if not FORBIDDING.isdisjoint(reasons):
         return []  # the copy must be withdrawn even if the change is a mistake
-    if Reason.OUTDATED in reasons and is_other_zone(pair.emias.problems):
-        return []  # the copy shows a wrong hour, and one task lists all such visits
     if side is Side.GOSUSLUGI and write and _ends_moved_record(pair, kind, write):
         return []  # the stop holds the new patient's copy instead
     if source.presence == Presence.GONE or Hold.REASSIGNED in pair.holds or Reason.OUTDATED in reasons:

@@ -32,6 +32,9 @@ POST /api/v1/links: Подключить полисы по бумажным со
 GET /api/v1/links/acts/{name}: Акт об уничтожении данных
 POST /api/v1/links/erase: Уничтожить данные пациента
 POST /api/v1/links/search: Найти подключения пациента, включая завершённые
+GET /api/v1/links/upload: Ход проверки, предпросмотр или результат вашего списка согласий
+POST /api/v1/links/upload: Загрузить список согласий для предпросмотра
+POST /api/v1/links/upload/decide: Импортировать или отменить ваш список согласий
 POST /api/v1/links/{id}/confirm: Возобновить приостановленное подключение
 POST /api/v1/links/{id}/revoke: Отозвать подключение
 GET /api/v1/reports: Обращения граждан, начиная со старых

@@ -9,10 +9,6 @@ EXEMPT: dict[str, str] = {}
 PENDING = [
     "/documents/{id_:int}/sign",
     "/signing",
-    "/link/consent",
-    "/link/report",
-    "/link/withdraw",
-    "/links",
     "/links/{id_:int}/confirm",
     "/links/{id_:int}/revoke",
     "/notices/acknowledge",

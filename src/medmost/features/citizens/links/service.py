@@ -5,8 +5,11 @@ from __future__ import annotations
 import asyncio
 from functools import partial
 
+from msgspec import UNSET
+
 from medmost.app import App
-from medmost.domain.consent import Suspension
+from medmost.domain.consent import LAST_DAY, SIGNING_DAY, UNTIL_AGE, Suspension
+from medmost.domain.consent_papers import without_added_keys, wording
 from medmost.domain.errors import Fatal
 from medmost.domain.values import parse
 from medmost.features.citizens.links.consent_terms import consequences_of, store_receipt, terms_of
@@ -21,12 +24,15 @@ from medmost.features.citizens.links.schemas import (
     Link,
     LinkEvidence,
     ListLinks,
+    PaperConsent,
     Revoked,
     RevokeLink,
 )
 from medmost.features.common.service import append_journal_entry
 from medmost.features.records.pairs.search import patients_with_snils
 from medmost.logging import mask_user_text
+from medmost.operations.rights import Right
+from medmost.operations.viewer import viewer_may
 from medmost.store.controls import task_items
 from medmost.store.records import links, patients
 from medmost.store.transaction import Transaction
@@ -96,11 +102,28 @@ def _line(link: links.StoredLink, *, values: bool = False) -> Link:
         policy_number=number,
         created_at=link.created_at,
         refusal=link.rejection,
+        paper=paper_of(link, values=values) or UNSET,
     )
     if link.suspension is not None:
         line.state = "suspended" if link.state == "active" else link.state
         line.suspension = {"code": link.suspension.value, "ru": link.suspension.ru, "en": link.suspension.en}
     return line
+
+
+def paper_of(link: links.StoredLink, *, values: bool = False) -> PaperConsent | None:
+    """Return the link's current paper, if any. Without `values`, personal numbers in its text are masked."""
+    consent = link.consent
+    if consent.get("by") == "esia":
+        return None
+    # The name of a scan often contains the patient's.
+    details = without_added_keys(consent) if values or viewer_may(Right.LINKS) else {}
+    text = wording(consent) or str(details.get("file") or " ".join(map(str, details.values())))
+    return PaperConsent(
+        text=text if values else mask_user_text(text),
+        signed_on=consent.get(SIGNING_DAY),
+        last_day=consent.get(LAST_DAY),
+        until_age=consent.get(UNTIL_AGE),
+    )
 
 
 async def find_links(app: App, request: FindLinks) -> list[Link]:

@@ -59,7 +59,7 @@ class Officer:
 
 
 def counts(page: str) -> list[int]:
-    return [int(count) for count in re.findall(r'<dd data-count="\w+">(\d+)', page)]
+    return [int(count) for count in re.findall(r'<dd data-rows="\w+">(\d+)', page)]
 
 
 @pytest.fixture

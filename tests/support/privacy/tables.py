@@ -16,7 +16,10 @@ END_WITH_ERASURE = """
     person_policy policy_check record_clinic record_gap result_reread task_note_item task_note_patient
     result_sentence task_owner task_wait upcoming_appointment
 """.split()
-"""An erasure deletes the rows that refer to the patient, or to one of the patient's pairs or links."""
+"""An erasure deletes the rows that refer to the patient, or to one of the patient's pairs or links.
+
+An upcoming visit has a pair without values until its day ends, and a wrong copy until it is removed.
+"""
 
 END_WITH_RETENTION = "booking inbox link_attempt task_note".split()
 """No row about a patient remains after the longest retention period."""
@@ -26,7 +29,7 @@ STAY_WITHOUT_VALUES = {
     "comparison": "the values end with the consent, and the verdict counts toward the trial",
     "consent_mark": "keyed hashes of ended consents",
     "dialogue": "a pair ID, until a later session of the hub finds it expired",
-    "erased_mark": "keyed hashes that keep an erased patient out",
+    "erased_mark": "keyed hashes that keep an erased patient out, and that block reported records",
     "erased_record": "encrypted IDs, with which a new link reads the records again",
     "erasure": "the certificate's number",
     "journal": "pair IDs and codes; each writer's last entry stays",

@@ -26,7 +26,7 @@ from medmost.features.common.service import (
     parse_record_key,
     resolve_kinds,
 )
-from medmost.features.federal.documents.remd.outcomes import registered_versions
+from medmost.features.federal.documents.remd.outcomes import registry_numbers
 from medmost.features.records.pairs import suspended
 from medmost.features.records.pairs.error_texts import declined_text, failure_text, rejection_text
 from medmost.features.records.pairs.schemas import (
@@ -216,7 +216,6 @@ def _build_card(tx: Transaction, app: App, row: PairRow, include_values: bool) -
     card_fields = _card_fields(tx, app, row, include_values)
     fields = [field.name for field in app.context.kind(kind_name).fields]
     conflicts = [get_open(tx, app.context.cipher, row.pair.id, field) for field in card_fields["conflicts"]]
-    registered = registered_versions(tx, app.context, row)
     return Card(
         **card_fields,
         kind_title=kind_title(app, kind_name),
@@ -230,7 +229,7 @@ def _build_card(tx: Transaction, app: App, row: PairRow, include_values: bool) -
         display=visibility_of(WorkingSet(tx, app.context), row).display
         if app.context.kind(kind_name).personal
         else "",
-        remd_numbers=[item.contents.emdr_id for item in registered if item.contents.emdr_id],
+        remd_numbers=registry_numbers(tx, app.context, row),
         reasons=list(review_reasons(row.pair)),
         withheld_for=_withheld_for(row),
         unsynchronized=[field.name for field in app.context.kind(kind_name).fields if field.only],

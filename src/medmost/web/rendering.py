@@ -64,6 +64,7 @@ _SHARED_LABELS: Final = {
     "insurance_labels": choices.INSURANCE_LABELS,
     "role_labels": choices.ROLE_LABELS,
     "event_labels": choices.EVENT_LABELS,
+    "finding_labels": choices.FINDING_LABELS,
     "advice_labels": choices.ADVICE_LABELS,
     "lookalike_labels": choices.LOOKALIKE_LABELS,
 }

@@ -14,7 +14,7 @@ END_WITH_ERASURE = """
     alias assignment citizen_report conflict delivery document former_key former_patient known_snils link
     missing_value number_assignment number_history offer pair pair_cause pair_day pair_recheck pair_suspicion
     person_policy policy_check record_clinic record_gap result_reread task_note_item task_note_patient
-    result_sentence task_owner task_wait upcoming_appointment
+    audit_finding result_sentence task_owner task_wait upcoming_appointment
 """.split()
 """An erasure deletes the rows that refer to the patient, or to one of the patient's pairs or links.
 

@@ -24,7 +24,7 @@ from medmost.features.federal.booking.citizen_visits import MOVED
 from medmost.features.federal.documents.edition_choice import EditionCatalog
 from medmost.features.federal.documents.visibility import portal_catalog
 from medmost.store.channels import documents
-from medmost.store.records import deliveries, links, pairs
+from medmost.store.records import audit_findings, deliveries, links, pairs
 from medmost.store.records.deliveries import Delivery
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
@@ -192,6 +192,7 @@ def describe(
     pending = {
         item.pair: item for item in deliveries.of_pairs(tx, [row.pair.id for row in existing]).values()
     }
+    findings = audit_findings.of_pairs(tx, [row.pair.id for row in existing])
     records = []
     catalog = portal_catalog(tx, context)
     work = WorkingSet(tx, context)
@@ -207,7 +208,11 @@ def describe(
             state = "both"
         elif state == "coming" and sync_status is not None:
             state = _obstacle_to_sending(kind, sync_status)[0] or state
+        finding = next(iter(findings.get(row.pair.id, ())), None)
+        if finding is not None and finding.what != "orphan" and state in ("both", "registered"):
+            state = "checked"
         is_outdated = state != "both" and _is_copy_outdated(tx, context, row, catalog)
+        is_outdated |= bool(finding and finding.exposed)
         if state == "both" and _was_moved(row.pair) and is_shown_as_canceled(definition, row.pair):
             state = "moved"
         warning = _warning(definition, row, is_outdated=is_outdated)

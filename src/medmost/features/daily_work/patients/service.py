@@ -32,7 +32,7 @@ from medmost.features.daily_work.patients.schemas import (
 )
 from medmost.features.daily_work.status.collect import status
 from medmost.features.records.pairs.search import find_pair_ids
-from medmost.features.records.pairs.service import pair_line
+from medmost.features.records.pairs.service import pair_lines
 from medmost.operations.rights import Right
 from medmost.operations.viewer import disclose, viewer_may
 from medmost.store.records import backlog, cursors, links, number_assignments, pairs, patients
@@ -102,7 +102,7 @@ async def show_patient(app: App, request: ShowPatient) -> Patient:
             obstacle=obstacle,
             links=[_link(work, link, display, has_text=has_text) for link in reversed(history)],
             numbers=_periods(tx, app, policies, history, display),
-            policies=[pair_line(app, row, request.values) for row in policies],
+            policies=pair_lines(tx, app, policies, request.values),
             records=records,
             more=ids[PAGE_SIZE - 1] if len(ids) > PAGE_SIZE else None,
             polled_at=min(

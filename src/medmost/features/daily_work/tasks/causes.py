@@ -16,6 +16,7 @@ from medmost.i18n.choices import REASON_LABELS
 from medmost.i18n.labels import Choices, Label
 from medmost.i18n.names import Lang
 from medmost.operations.rights import Right
+from medmost.store.records.audit_findings import CAUSE as FINDING
 
 CRITICAL, SERIOUS, MINOR = SEVERITIES = ("critical", "serious", "minor")
 SENTENCE: Final = "sentence"
@@ -141,6 +142,18 @@ CAUSES: Final = {
         Label("Not delivered within 72 hours. Retry or discard the delivery."),
         severity=CRITICAL,
         command="failed-deliveries retry",
+    ),
+    FINDING: Cause(
+        Label("an audit found a difference"),
+        "MM-AUDIT-APART",
+        Label(
+            "A shift lead reviews the planned repair and starts it. If no repair is planned, have the record "
+            "corrected in its system, and run an audit."
+        ),
+        Party.SHIFT_LEAD,
+        SERIOUS,
+        hides=False,
+        command="audit --repair",
     ),
     "paper_recipients": Cause(
         Label("new records are waiting, because paper consents do not cover REMD"),

@@ -42,7 +42,7 @@ from medmost.features.daily_work.tasks.schemas import (
     WriteLetter,
 )
 from medmost.features.daily_work.tasks.store import Problem, Selection
-from medmost.features.records.pairs.service import pair_line
+from medmost.features.records.pairs.service import pair_line, pair_lines
 from medmost.i18n.formatting import at
 from medmost.i18n.labels import Label
 from medmost.i18n.names import Lang
@@ -107,7 +107,7 @@ async def show_task(app: App, request: ShowTask) -> TaskDetails:
         note_ids = store.note_ids(tx, whole.selection, MAX_NOTES) if request.values else []
         return TaskDetails(
             _describe(tx, app, [task], current)[0],
-            [pair_line(app, rows[pair], request.values) for pair in page if pair in rows],
+            pair_lines(tx, app, [rows[pair] for pair in page if pair in rows], request.values),
             positions[page[-1]] if page and len(positions) > len(page) else None,
             [_note(*note) for note in task_notes.by_ids(tx, cipher, note_ids)],
             sorted({group.clinic for group in whole.groups} - {""}),

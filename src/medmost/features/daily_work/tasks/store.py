@@ -17,7 +17,7 @@ from medmost.store.channels.documents import OVERDUE_AFTER_SECONDS
 from medmost.store.controls.task_items import ACCEPTED
 from medmost.store.controls.task_notes import ItemKey
 from medmost.store.controls.trials import PATIENCE_SETTING
-from medmost.store.records import sentences
+from medmost.store.records import audit_findings, sentences
 from medmost.store.records.deliveries import AWAITS_PAPER, IS_FAILED
 from medmost.store.transaction import Transaction, query_in
 
@@ -69,6 +69,7 @@ _SOURCES: Final = {
         "told_at",
         kind="'policy'",
     ),
+    audit_findings.CAUSE: _Source(audit_findings.TASK_ITEMS, "opened_at", "what", exposed="exposed"),
     "defaults": _Source(f"delivery WHERE reason = '{WaitReason.DEFAULTS}'", "first_at"),
     "unsigned": _Source("document WHERE state = 'unsigned'", f"made_at + {OVERDUE_AFTER_SECONDS}"),
     # A user may be limited to one clinic's double entry, so these tasks list no records.

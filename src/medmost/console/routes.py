@@ -25,6 +25,7 @@ from medmost.features.daily_work.status import schemas as status
 from medmost.features.daily_work.tasks import schemas as tasks
 from medmost.features.federal.booking import schemas as booking
 from medmost.features.federal.documents import schemas as documents
+from medmost.features.reconciliation.audit import schemas as audit
 from medmost.features.records.assignments import schemas as assignments
 from medmost.features.records.conflicts import schemas as conflicts
 from medmost.features.records.failed_deliveries import schemas as failed_deliveries
@@ -86,6 +87,9 @@ DoctorKey = Annotated[
 PatientOf = Annotated[
     int | None, QueryParameter(ge=0, le=2**53, description="A record ID: only items of that record's patient")
 ]
+
+
+RecordId = Annotated[int | None, QueryParameter(ge=0, le=2**53, description="Only items of this record")]
 
 
 EndsBefore = Annotated[
@@ -165,6 +169,9 @@ ROUTES: Final = (
           body=("recipient", "waiting_until", "urgent_until", "clinic")),
     route("GET /api/v1/tasks/{task:str}/letters/{recipient:str}", tasks.ShowLetter, "work"),
     route("POST /api/v1/tasks/{task:str}/confirm", tasks.ConfirmSentence, "work"),
+    route("GET /api/v1/findings", audit.ListFindings, "runs",
+          query={"kind": OneKind, "what": ShortText, "clinic": RECORD_FILTERS["clinic"], "pair": RecordId}),
+    route("POST /api/v1/findings/repair", audit.RepairFindings, "runs", body=("ids",)),
     route("GET /api/v1/accepted", tasks.ListAccepted, "work", query={"after": After}),
     route("POST /api/v1/accepted", tasks.AcceptRecords, "work", body=("pairs", "reason")),
     route("POST /api/v1/pairs/{pair:int}/reopen", tasks.ReopenRecord, "work"),

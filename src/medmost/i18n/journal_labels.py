@@ -14,6 +14,8 @@ ACTION_LABELS: Final = Choices(
         "audit": Label("Audit"),
         "audit_ask": Label("Audit requested"),
         "audit_repair": Label("Repaired after an audit"),
+        "audit_repair_ask": Label("Repair requested"),
+        "audit_repair_end": Label("Repair finished"),
         "audit_sign": Label("Audit signed off"),
         "booking_book": Label("Booked through FER"),
         "booking_cancel": Label("Canceled through FER"),

@@ -40,6 +40,7 @@ CONFIRMATION_LABELS: Final = Choices(
         "followed": Label("The link now also applies to this policy."),
         "held_again": Label("The cause is still there: the record is held again."),
         "hurried": Label("Polling started."),
+        "judged": Label("The verdict is saved. You can change it under Reviewed."),
         "letter_written": Label("Send this letter. Its records now wait for a reply."),
         "limits": Label("The new limits are in effect."),
         "link_confirmed": Label("The check was recorded."),
@@ -59,6 +60,11 @@ CONFIRMATION_LABELS: Final = Choices(
         "released": Label("Checked. The record is released."),
         "sentence_confirmed": Label("Confirmed. The copies are being withdrawn."),
         "reopened": Label("The record is back in its task."),
+        "repair_partly": Label(
+            "Not everything was repaired. See the records and their tasks for the reasons."
+        ),
+        "repair_queued": Label("The repair is queued, but has not been written yet."),
+        "repaired": Label("Repaired."),
         "report_decided": Label("The decision was saved. The citizen will see it on their page."),
         "resolved": Label("Conflict resolved."),
         "restored": Label("The previous value is being restored."),
@@ -80,7 +86,9 @@ CONFIRMATION_LABELS: Final = Choices(
         "user": Label("The user is saved."),
     }
 )
-_WARNINGS: Final = frozenset({"bulk_none", "bulk_partly", "code_none", "held_again", "nothing"})
+_WARNINGS: Final = frozenset(
+    {"bulk_none", "bulk_partly", "code_none", "held_again", "nothing", "repair_partly"}
+)
 _DAMAGE: Final = re.compile(r"~(delete|overwrite)\.(gosuslugi|emias)\.(\w+)\.([0-9]{1,12})")
 
 

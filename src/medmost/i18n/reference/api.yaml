@@ -64,6 +64,8 @@ GET /api/v1/runs/{what}: Список сверок, планов или мигр
 POST /api/v1/runs/{what}: Запустить сверку, план или миграцию
 GET /api/v1/runs/{what}/{id}: Запуск и его отчёт с замаскированными ключами
 GET /api/v1/runs/{what}/{id}/findings/{number}: Текущие значения расхождения в обеих системах
+GET /api/v1/findings: Открытые расхождения сверок с планируемыми исправлениями
+POST /api/v1/findings/repair: Исправить до 50 открытых расхождений
 POST /api/v1/runs/{what}/{id}/report: Выгрузить отчёт в файл
 POST /api/v1/runs/{what}/{id}/sign: Утвердить результат
 DELETE /api/v1/session: Выйти

@@ -66,15 +66,15 @@ class StoredFinding(NamedTuple):
 _COLUMNS: Final = ", ".join(StoredFinding._fields)
 
 
-def save(tx: Transaction, rows: Sequence[StoredFinding]) -> None:
-    """Insert or replace findings. Those without a pair get their basis here."""
+def save(tx: Transaction, rows: Sequence[StoredFinding], *, keeps_basis: bool = False) -> None:
+    """Insert or replace findings. Those without a pair get their basis here, unless `keeps_basis` is set."""
     updates = ", ".join(f"{name} = excluded.{name}" for name in StoredFinding._fields[1:])
     tx.executemany(
         f"INSERT INTO audit_finding ({_COLUMNS}) VALUES ({','.join('?' * len(StoredFinding._fields))}) "
         f"ON CONFLICT (id) DO UPDATE SET {updates}",
-        sorted(rows, key=lambda row: row.id),
+        sorted(rows),
     )
-    unpaired = [row.id for row in rows if row.pair is None]
+    unpaired = [row.id for row in rows if row.pair is None and not keeps_basis]
     query_in(tx, f"UPDATE audit_finding SET basis = {_BASIS} WHERE id IN (?…)", (), unpaired)
 
 
@@ -113,15 +113,19 @@ def of_pairs(tx: Transaction, pairs: Sequence[int]) -> dict[int, list[StoredFind
     return found
 
 
-def of_task(tx: Transaction, kind: str, what: str, clinic: str, limit: int) -> list[StoredFinding]:
-    """Return the first findings of a task. Those for which a repair only lists the record come last."""
-    at_clinic = "AND pair IN (SELECT pair FROM record_clinic WHERE organization = ?)" if clinic else ""
+def with_tasks(tx: Transaction, kind: str, what: str, clinic: str, limit: int) -> list[StoredFinding]:
+    """Return the first findings that have a task, and those that need a person last. "" matches any value."""
+    filters = {
+        "AND kind = ?": kind,
+        "AND what = ?": what,
+        "AND pair IN (SELECT pair FROM record_clinic WHERE organization = ?)": clinic,
+    }
+    chosen = {condition: value for condition, value in filters.items() if value}
     query = (
-        f"SELECT {_COLUMNS} FROM {TASK_ITEMS} AND kind = ? AND what = ? {at_clinic} "
+        f"SELECT {_COLUMNS} FROM {TASK_ITEMS} {' '.join(chosen)} "
         "ORDER BY plan = '' OR substr(plan, 1, 6) = 'person', COALESCE(pair, 0), id LIMIT ?"
     )
-    values = (kind, what, *filter(None, [clinic]), limit)
-    return [StoredFinding(*row) for row in tx.execute(query, values)]
+    return [StoredFinding(*row) for row in tx.execute(query, (*chosen.values(), limit))]
 
 
 def due(tx: Transaction, now: float, limit: int) -> list[StoredFinding]:

@@ -16,10 +16,11 @@ from medmost.i18n.choices import REASON_LABELS
 from medmost.i18n.labels import Choices, Label
 from medmost.i18n.names import Lang
 from medmost.operations.rights import Right
-from medmost.store.records.audit_findings import CAUSE as FINDING
+from medmost.store.records import audit_findings
 
 CRITICAL, SERIOUS, MINOR = SEVERITIES = ("critical", "serious", "minor")
 SENTENCE: Final = "sentence"
+FINDING: Final = audit_findings.CAUSE
 
 
 class Party(StrEnum):

@@ -8,10 +8,11 @@ from msgspec import to_builtins
 
 from medmost.auth.roles import Right
 from medmost.features.citizens.citizen.schemas import MAX_TEXT_LENGTH, ListRecordReports, ListReports
-from medmost.features.common.views import record_names
-from medmost.features.daily_work.tasks.causes import CAUSE_LABELS, LOSS_LABELS, Party
+from medmost.features.common.views import findings_context, record_names
+from medmost.features.daily_work.tasks.causes import CAUSE_LABELS, FINDING, LOSS_LABELS, Party
 from medmost.features.daily_work.tasks.letters import REPORT_CAUSES
 from medmost.features.daily_work.tasks.schemas import ListAccepted, TaskDetails
+from medmost.features.reconciliation.audit.schemas import ListFindings
 from medmost.features.records.conflicts.schemas import ListConflictPage, ListDisputedFields
 from medmost.features.records.conflicts.views import conflict_context
 from medmost.features.records.failed_deliveries.schemas import CountFailedDeliveries, ListFailedDeliveries
@@ -98,6 +99,7 @@ EMPTY: Final[Context] = {
     "reports": [],
     "fixes": [],
     "accepted": [],
+    "open_findings": [],
     "fields": None,
     "total": 0,
     "is_single": False,
@@ -151,6 +153,9 @@ async def _task_records(
     show_values = current_user(request).may(Right.VALUES)
     if task.cause in ("conflict", "dead"):
         return await of_filter(request, ports, RECORD_LISTS[task.cause], filters) | {"fields": None}
+    if task.cause == FINDING:
+        chosen = ListFindings(task.kind, task.detail, filters.get("clinic"))
+        return EMPTY | await findings_context(request, ports, chosen, filters)
     reported = {item.pair for item in details.items if item.cause in REPORT_CAUSES and show_values}
     reports = [
         report

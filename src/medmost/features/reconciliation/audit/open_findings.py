@@ -77,7 +77,10 @@ async def recheck(app: App, rows: Sequence[StoredFinding]) -> None:
     Only an audit can look for a lost document or a leaked slot, so these end when their pairs change.
     Errors from the systems are propagated.
     """
-    rows = [row for row in rows if row.what not in SIDE_EFFECTS or not await _is_current(app, row)]
+    unreadable = [row.id for row in rows if row.what in SIDE_EFFECTS]
+    kept = await app.database.read(partial(audit_findings.by_ids, ids=unreadable))
+    if not (rows := [row for row in rows if row not in kept]):
+        return
     earlier = [
         finding_of(row) for row in rows if row.kind in app.context.mappings and row.what not in SIDE_EFFECTS
     ]
@@ -91,14 +94,11 @@ async def recheck(app: App, rows: Sequence[StoredFinding]) -> None:
     missed = await plan(app.context, app.database, app.systems, confirmed)
 
     def write(tx: Transaction) -> None:
-        previous = audit_findings.by_ids(tx, {item.id for item in (*rows, *confirmed)}, only_current=False)
+        ids = {row.id for row in rows} | {finding.id for finding in confirmed}
+        previous = audit_findings.by_ids(tx, ids, only_current=False)
         _replace(tx, app.context, previous, confirmed, bases=bases, missed=missed)
 
     await app.database.write(write)
-
-
-async def _is_current(app: App, row: StoredFinding) -> bool:
-    return bool(await app.database.read(partial(audit_findings.by_ids, ids=[row.id])))
 
 
 def _owners(tx: Transaction, findings: Sequence[AuditFinding]) -> dict[str, KnownPair]:

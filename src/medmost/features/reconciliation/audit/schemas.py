@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from hashlib import sha256
-from typing import Any, Final, Literal, get_args
+from typing import Annotated, Any, Final, Literal, get_args
 
 import msgspec
 from msgspec import UNSET, Struct, UnsetType
 
 from medmost.domain.record import Side
 from medmost.files.output import OutputFile
-from medmost.operations.base import Request, WriteOperation, operation
+from medmost.operations.base import LocalizedText, Request, Short, WriteOperation, operation
 from medmost.operations.rights import Right
 
 What = Literal[
@@ -372,6 +372,48 @@ class AuditNow(WriteOperation[AuditResult]):
             return 1
         repaired = response.repaired if response.findings else None
         return int(bool(repaired.left or repaired.pending) if repaired else not response.healthy)
+
+
+MAX_OPEN_FINDINGS: Final = 50
+"""The maximum number of findings in a list, and in one repair while a user waits."""
+
+
+class OpenFinding(Struct, kw_only=True):
+    """A finding that is neither repaired nor gone. `pair` is None if medmost has not stored its record.
+
+    `repair` describes the plan, and is empty until the repair has been planned.
+    """
+
+    id: str
+    pair: int | None
+    finding: AuditFinding
+    repair: LocalizedText
+    is_repairable: bool
+    since: float
+
+
+@operation("findings.list", Right.RECORDS)
+class ListFindings(Request[list[OpenFinding]]):
+    """List the open findings of audits, with their planned repairs
+
+    Without `pair`, the list contains the first 50 findings that have a task.
+    """
+
+    kind: str | None = None
+    what: str | None = None
+    clinic: str | None = None
+    pair: int | None = None
+    ids: list[str] | None = None
+
+
+@operation("findings.repair", Right.BULK)
+class RepairFindings(WriteOperation[RepairSummary]):
+    """Repair up to 50 open findings
+
+    Their records are read again first. A finding that has ended is skipped.
+    """
+
+    ids: Annotated[list[Short], msgspec.Meta(max_length=MAX_OPEN_FINDINGS)]
 
 
 class Period(Struct, kw_only=True):

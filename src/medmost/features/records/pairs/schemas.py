@@ -59,12 +59,12 @@ class InvalidField(Struct, kw_only=True):
     value: Any = UNSET
 
 
-@schema_name("Line")
 def _shown_state(state: str, findings: list[str]) -> str:
     """Return the state to display. A record with a finding is not in sync, whatever is stored about it."""
     return "finding" if findings and state in ("level", "closed") else state
 
 
+@schema_name("Line")
 class PairSummary(Struct, kw_only=True):
     """A list entry for a pair. The key is masked.
 

@@ -29,6 +29,7 @@ class KindState(Struct, kw_only=True):
     proposal_cancels_trial: bool = False
     can_cancel_trial: bool = False
     warnings: list[LocalizedText] | UnsetType = UNSET  # about the current or the proposed stage
+    obstacles: dict[str, int] = {}  # the `errors` and `unreviewed` differences that prevent a cancellation
 
 
 @operation("stage.show", Right.STATE)
@@ -112,7 +113,8 @@ class TrialCounts(Struct, kw_only=True):
     """The numbers of comparisons, errors by medmost and errors by users in the current trial round.
 
     `gate` and `mapping` are hashes of the thresholds and the mapping that the round is evaluated against.
-    `opened_to` is the largest share reached.
+    `opened_to` is the largest share reached. `ours` includes unreviewed differences, and `confirmed` only
+    the reviewed errors.
     """
 
     round: int
@@ -125,6 +127,8 @@ class TrialCounts(Struct, kw_only=True):
     ours: int
     people: int
     settings_changed: bool
+    confirmed: int = 0
+    unreviewed: int = 0
 
 
 class DocumentLack(Struct):

@@ -44,6 +44,7 @@ async def show_stages(app: App, _request: ShowStages) -> dict[str, KindState]:
         states = {
             kind: KindState(
                 stage=stage,
+                obstacles=cancellation.obstacles(tx, current_trials.get(kind)),
                 brake=safety_stop,
                 paused=paused,
                 pause=pause_details(pauses[kind]) if kind in pauses else None,

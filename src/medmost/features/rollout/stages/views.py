@@ -12,6 +12,7 @@ from medmost.auth.roles import SETTINGS, STATE, WORK
 from medmost.domain.errors import Fatal, MedmostError
 from medmost.domain.rollout.stages import Stage, stages_of
 from medmost.features.common.views import apply_pause_form, kinds_of
+from medmost.features.reconciliation.runs.schemas import StartRun
 from medmost.features.rollout.double_entry.schemas import CountEntries
 from medmost.features.rollout.double_entry.views import DAYS
 from medmost.features.rollout.stages.schemas import (
@@ -40,7 +41,13 @@ async def gate(request: WebRequest, ports: Ports, kind: FromPath[str]) -> Respon
     (gate,) = await ports.run(ShowGates(kind))
     days, fields = [await ports.run(CountEntries(kind, [grouping], DAYS)) for grouping in ("day", "field")]
     return render_screen(
-        request, "gate.html", kind=kind, gate=gate, counts_by_day=days, counts_by_field=fields
+        request,
+        "gate.html",
+        kind=kind,
+        gate=gate,
+        counts_by_day=days,
+        counts_by_field=fields,
+        audit_effect=await ports.effect(StartRun("audit", kind)),
     )
 
 

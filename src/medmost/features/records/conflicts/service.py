@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from base64 import b64decode, b64encode
+from datetime import datetime
 from typing import Any
 
 import msgspec
@@ -14,6 +15,7 @@ from medmost.domain.errors import Fatal
 from medmost.domain.merge import WHOLE_RECORD
 from medmost.domain.record import BOTH, Side
 from medmost.domain.states import Presence, View
+from medmost.domain.values.moscow_time import MOSCOW
 from medmost.features.common.service import (
     build_record_filter,
     coded_value_labels,
@@ -26,6 +28,7 @@ from medmost.features.common.service import (
 from medmost.features.records.assignments import store as assignments
 from medmost.features.records.assignments.service import check_not_assigned_to_other
 from medmost.features.records.conflicts.decision_effects import deletion_by, effect_of_decision
+from medmost.features.records.conflicts.entered_values import doubt_about
 from medmost.features.records.conflicts.grouping import annotate_similar
 from medmost.features.records.conflicts.last_edits import last_edits
 from medmost.features.records.conflicts.restore_service import DECIDED, restorable_sides
@@ -45,7 +48,7 @@ from medmost.features.records.conflicts.schemas import (
     Undone,
 )
 from medmost.i18n.choices import RESOLUTION_LABELS
-from medmost.operations.effects import Effect
+from medmost.operations.effects import Effect, Loss
 from medmost.operations.viewer import disclose
 from medmost.store.controls import task_items
 from medmost.store.records import conflicts, pairs
@@ -244,7 +247,7 @@ def decide(tx: Transaction, app: App, request: ResolveConflict, *, bulk: int | N
         chosen = app.context.mappings[conflict.kind].typed(conflict.field, value)
     if leave and conflict.field == "*":
         raise Fatal("MM-CONFLICT-FIELD", _("this conflict can only be resolved with --take"))
-    request.confirm(_effect_on(conflict, row, request))
+    request.confirm(_effect_on(app, conflict, row, request))
     snapshot = msgspec.msgpack.encode(
         decisions.take_snapshot(row.pair, conflict.field, entire_record=conflict.field == WHOLE_RECORD)
     )
@@ -280,12 +283,24 @@ def decision_effect(tx: Transaction, app: App, request: ResolveConflict) -> Effe
     conflict = conflicts.by_id(tx, app.context.cipher, request.id)
     if conflict is None or conflict.state != "open":
         raise _not_open_error(conflict, request.id)
-    return _effect_on(conflict, pairs.by_ids(tx, app.context.cipher, [conflict.pair])[conflict.pair], request)
+    return _effect_on(
+        app, conflict, pairs.by_ids(tx, app.context.cipher, [conflict.pair])[conflict.pair], request
+    )
 
 
-def _effect_on(conflict: StoredConflict, row: PairRow, request: ResolveConflict) -> Effect:
+def _effect_on(app: App, conflict: StoredConflict, row: PairRow, request: ResolveConflict) -> Effect:
     deletion = deletion_by(request.take, conflict.kind, conflict.field, presence_of(row))
-    return effect_of_decision(conflict.id, _how(request), deletion)
+    effect = effect_of_decision(conflict.id, _how(request), deletion)
+    if request.value is None or request.field != conflict.field or conflict.field == WHOLE_RECORD:
+        return effect
+    mapping = app.context.mappings[conflict.kind]
+    current = [(row.pair.side(side).current or {}).get(conflict.field) for side in BOTH]
+    today = datetime.fromtimestamp(app.context.clock.now(), MOSCOW).date()
+    doubt = doubt_about(mapping, conflict.field, mapping.typed(conflict.field, request.value), current, today)
+    if doubt is None:
+        return effect
+    summary = _("Writes “{value}” to both systems.").format(value=request.value)
+    return Effect(effect.targets, losses=(Loss("unlikely value", doubt),), summary=summary)
 
 
 def _how(request: ResolveConflict) -> str:

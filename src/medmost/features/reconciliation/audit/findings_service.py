@@ -33,7 +33,7 @@ from medmost.translation import gettext as _
 
 DELIVERY_TIMEOUT_SECONDS: Final = 5.0
 """How long a repair waits for its writes. Later ones are reported as queued."""
-_NO_REPAIR: Final = ("person enter_", "person correct", "person lost_")
+_NO_REPAIR: Final = ("person enter_", "person correct")
 
 
 async def list_findings(app: App, request: ListFindings) -> list[OpenFinding]:

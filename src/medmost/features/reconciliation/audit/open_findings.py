@@ -41,9 +41,17 @@ def finding_of(row: StoredFinding) -> AuditFinding:
 
 
 async def track(
-    app: App, report: AuditReport, unresolved: Sequence[AuditFinding], missed: Collection[str] = ()
+    app: App,
+    report: AuditReport,
+    unresolved: Sequence[AuditFinding],
+    missed: Collection[str] = (),
+    *,
+    is_settling: bool = False,
 ) -> None:
-    """Replace the stored findings of the audited kinds. `missed` has the IDs that polling will not end."""
+    """Replace the stored findings of the audited kinds.
+
+    `missed` has the IDs of those that polling will not end. With `is_settling`, no task opens yet.
+    """
     started_at = datetime.fromisoformat(report.started).timestamp()
 
     def write(tx: Transaction) -> None:
@@ -56,10 +64,10 @@ async def track(
             for row in audit_findings.of_kind(tx, kind)
             if not (row.what == "document_lost" and counts.registry_unavailable)
         ]
-        _replace(tx, app.context, previous, unresolved, bases=bases, missed=missed)
+        _replace(tx, app.context, previous, unresolved, bases=bases, missed=() if is_settling else missed)
 
     await app.database.write(write)
-    if unresolved:
+    if unresolved and not is_settling:
         await recheck_due(app)
 
 

@@ -158,7 +158,10 @@ async def _process_report(
     if repaired is None and request.actor == SCHEDULE:
         unresolved = await ingest_owner_changes(app, report.findings)
     await _update_gates(app, report, [*unresolved, *(repaired.pending if repaired else ())])
-    await open_findings.track(app, report, unresolved, missed)
+    # The writes of a repair can also end the findings that it has left, such as a missing parent.
+    await open_findings.track(
+        app, report, unresolved, missed, is_settling=bool(repaired and repaired.pending)
+    )
     result = report.as_json()
     run.summary |= report.summary()
     if repaired is not None:

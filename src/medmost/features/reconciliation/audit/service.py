@@ -159,9 +159,8 @@ async def _process_report(
         unresolved = await ingest_owner_changes(app, report.findings)
     await _update_gates(app, report, [*unresolved, *(repaired.pending if repaired else ())])
     # The writes of a repair can also end the findings that it has left, such as a missing parent.
-    await open_findings.track(
-        app, report, unresolved, missed, is_settling=bool(repaired and repaired.pending)
-    )
+    is_settling = repaired is not None and bool(repaired.pending or lost)
+    await open_findings.track(app, report, unresolved, missed, is_settling=is_settling)
     result = report.as_json()
     run.summary |= report.summary()
     if repaired is not None:

@@ -11,6 +11,9 @@ from medmost.store import key_ring
 from medmost.store.rows import put
 from medmost.store.transaction import Deferred, Transaction, lock_exclusive, query_in
 
+EPISODES_READ_SINCE = "episodes.read_since"
+"""The setting with the time of the upgrade from a release up to 0.11.0."""
+
 
 def setting(tx: Transaction, name: str) -> str | None:
     row = tx.execute("SELECT value FROM setting WHERE name = ?", (name,)).fetchone()

@@ -4,9 +4,8 @@ from __future__ import annotations
 
 from medmost.store import settings
 from medmost.store.transaction import Transaction
-from medmost.sync.outbound.first_polls import EPISODES_READ_SINCE
 from medmost.sync.pairs.context import Context
 
 
 def store_time(tx: Transaction, context: Context, _after: int) -> None:
-    settings.set_setting(tx, EPISODES_READ_SINCE, str(context.clock.now()))
+    settings.set_setting(tx, settings.EPISODES_READ_SINCE, str(context.clock.now()))

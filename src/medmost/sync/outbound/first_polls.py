@@ -20,8 +20,6 @@ from medmost.store.records.pairs import PairRow
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 
 CATCH_UP_SECONDS = 60.0  # after this time, an unreachable clinic no longer delays the rejection of a booking
-EPISODES_READ_SINCE = "episodes.read_since"
-"""The setting with the time of the upgrade from a release up to 0.11.0."""
 
 
 class FirstPolls:
@@ -118,7 +116,7 @@ class FirstPolls:
 
     @cached_property
     def _episodes_read_since(self) -> float:
-        return float(settings.setting(self._work.tx, EPISODES_READ_SINCE) or 0)
+        return float(settings.setting(self._work.tx, settings.EPISODES_READ_SINCE) or 0)
 
     @cached_property
     def _results_approved_at(self) -> float:

@@ -59,8 +59,12 @@ class Selection(NamedTuple):
             query += " AND delivery.first_at <= ?"
             values.append(self.as_of)
         if self.safety_stop is not None and self.unreleased:
-            query += " AND delivery.let_through || ' ' NOT LIKE ?"
-            values.append(f"% {self.safety_stop.id} %")
+            # The exemption of an update does not cover the deletion that has replaced it.
+            query += (
+                " AND (delivery.let_through || ' ' NOT LIKE ? "
+                f"OR ({_DELETES} AND delivery.let_through NOT LIKE ?))"
+            )
+            values += [f"% {self.safety_stop.id} %", f"% {DELETES}%"]
         if self.safety_stop is None or not self.safety_stop.change_type:
             return query, values
         clinics = self.safety_stop.held_clinics

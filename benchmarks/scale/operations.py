@@ -194,6 +194,12 @@ CALLS: Final = (
         kind="policy",
     ),
     Call(
+        "stage.restart",
+        Phase.REWRITES,
+        [response("stage.set", kind="policy", stage="double-entry")],
+        kind="policy",
+    ),
+    Call(
         "channel.forget",
         Phase.REWRITES,
         [response("stage.set", kind=PILOT_KIND, stage="stopped")],

@@ -17,6 +17,7 @@ from support.console import action_cases
 from support.console.action_cases import records
 from support.console.actions import Case, check_effect_and_repeat, check_outdated_form
 
+pytestmark = pytest.mark.filterwarnings("ignore:'imghdr' is deprecated:DeprecationWarning")  # in Apprise
 AREAS = list(modules_of(action_cases))
 CASES = [case for area in AREAS for case in area.CASES]
 

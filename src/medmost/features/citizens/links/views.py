@@ -50,6 +50,8 @@ async def _page(
         **date_range_filter(filters),
     )
     rows = await ports.run(query)
+    suspended = [link.id for link in rows if link.state == "suspended"]
+    resume_effects = dict(zip(suspended, await ports.effects([*map(ConfirmLink, suspended)]), strict=True))
     exported = {
         "state": query.state,
         "clinic": query.clinic,
@@ -71,6 +73,7 @@ async def _page(
         entered=form.get("entered") or {},
         invalid_field=form.get("invalid_field"),
         evidence=await ports.run(ExplainLinks([link.id for link in rows[:LIST_PAGE_SIZE]])),
+        resume_effects=resume_effects,
         attribute_labels=ATTRIBUTE_LABELS,
         link_state_labels=LINK_STATE_LABELS,
         last_day_of=last_day_of,

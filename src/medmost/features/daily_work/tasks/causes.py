@@ -563,6 +563,11 @@ def is_other_zone(detail: str) -> bool:
     return detail.endswith(" zone")
 
 
+def can_work_on(role: Role, parties: Iterable[str]) -> bool:
+    """Return whether a role can open a task and act for any of its parties."""
+    return Right.RECORDS in RIGHTS[role] and any(PARTY_RIGHTS[party] in RIGHTS[role] for party in parties)
+
+
 def is_for(role: Role, parties: Iterable[str]) -> bool:
     """Return whether a role can act for any of these parties. A role that can never act sees every task."""
     rights = RIGHTS[role] & set(PARTY_RIGHTS.values())

@@ -79,6 +79,7 @@ async def identity(request: WebRequest, ports: Ports, pair: Id) -> Response[str]
     return render_screen(
         request,
         "identity.html",
+        follow_effect=await ports.effect(FollowLink(pair, True)),  # first, so it is never newer than the page
         card=await ports.run(ShowCard(pair, True)),
         review=await ports.run(ShowIdentity(pair)),
         attribute_labels=ATTRIBUTE_LABELS,

@@ -81,7 +81,6 @@ def create_files(folder: Path) -> None:
 def _environ(database_url: str, console_url: str) -> dict[str, str]:
     settings = {
         "STATE__URL": database_url,
-        "STATE__COMPACT": "true",
         "AUDIT__AT": "",
         "HORIZON__VISIT": "3650",
         "JOURNAL__KEY": "file:journal.pem",

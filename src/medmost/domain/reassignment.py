@@ -59,24 +59,12 @@ def has_other_patients_copy(pair: Pair, kind: Kind) -> bool:
 
     A record that the citizen has entered, such as a booking or a request, is not a copy.
     """
-    return _is_left_at_portal(pair) and (kind.source is Side.EMIAS or bool(pair.gosuslugi.origin))
-
-
-def shows_moved_record(pair: Pair, kind: Kind) -> bool:
-    """Return whether the portal has such a copy, or the citizen's own booking of a moved visit.
-
-    A booking through FER does not count, because its cancellation cannot be undone.
-    """
-    is_booking = kind.is_appointment and kind.is_remote(Side.GOSUSLUGI)
-    return _is_left_at_portal(pair) if is_booking else has_other_patients_copy(pair, kind)
-
-
-def _is_left_at_portal(pair: Pair) -> bool:
     source = pair.emias
     has_moved = source.is_on_unknown_card or (
         Hold.REASSIGNED in pair.holds and source.presence == Presence.GONE
     )
-    return has_moved and pair.gosuslugi.presence == Presence.HERE
+    is_copy = kind.source is Side.EMIAS or bool(pair.gosuslugi.origin)
+    return has_moved and is_copy and pair.gosuslugi.presence == Presence.HERE
 
 
 def end_quarantine(pair: Pair, side: Side, *, known: bool) -> None:

@@ -10,7 +10,6 @@ from medmost.domain.appointments.answers import CANCELLED_BY_CLINIC
 from medmost.domain.canceled_results import as_shown
 from medmost.domain.merge import PlannedWrite, merge
 from medmost.domain.reasons import Reason
-from medmost.domain.reassignment import detach_record, shows_moved_record
 from medmost.domain.record import BOTH, Observation, Pair, Problem, Reading, Side, SideState
 from medmost.domain.retractions import plan_cancellation_first, plan_for_display, plan_retractions
 from medmost.domain.states import Hold, Presence
@@ -283,12 +282,3 @@ def test_cancellation_of_a_restricted_visit_is_sent_first_unless_the_clinic_has_
 def test_kept_copy_is_not_outdated_by_a_footer(keeps_copy):
     pair = delivered(RESULT, emias={"conclusion": "4.1\nЭто не диагноз."}, keeps_copy=keeps_copy)
     assert is_outdated(pair, RESULT) is not keeps_copy
-
-
-@pytest.mark.parametrize(("channel", "expected"), [("exchange", True), ("fer", False)])
-def test_moved_booking_counts_only_where_its_cancellation_can_be_undone(channel, expected):
-    kind = replace(VISIT, channel=channel)
-    pair = Pair(id=1, kind="visit", gosuslugi=SideState(presence=Presence.HERE))
-    assert not shows_moved_record(pair, kind)
-    detach_record(pair, Side.EMIAS, copied=False)
-    assert shows_moved_record(pair, kind) == expected

@@ -7,9 +7,9 @@ counts and holds only the deliveries with its trigger (rule: stops-hold-their-tr
 from __future__ import annotations
 
 from medmost.domain.kinds import Kind
-from medmost.domain.merge import PlannedWrite, changed
+from medmost.domain.merge import changed
 from medmost.domain.reasons import FORBIDDING, Reason
-from medmost.domain.reassignment import has_other_patients_copy, shows_moved_record
+from medmost.domain.reassignment import has_other_patients_copy
 from medmost.domain.record import BOTH, Pair, Side
 from medmost.domain.safety_stops import ChangeType
 from medmost.domain.states import DeliveryState, Hold, Presence
@@ -54,7 +54,7 @@ def label_deliveries(work: UnitOfWork, row: PairRow, plan: Plan) -> None:
             work.save_delivery(delivery)
         triggers = " ".join(_triggers(pair, kind, side, plan))
         is_citizen_request = kind.is_appointment and side is Side.EMIAS
-        needs_clinic = triggers or is_citizen_request or shows_moved_record(pair, kind)
+        needs_clinic = triggers or is_citizen_request or has_other_patients_copy(pair, kind)
         clinic = (clinic_of(row) or delivery.clinic) if needs_clinic else ""
         if (triggers, clinic) != (delivery.triggers, delivery.clinic):
             delivery.triggers = triggers
@@ -83,13 +83,6 @@ def _label_set_aside(work: UnitOfWork, delivery: Delivery, *, is_set_aside: bool
         work.save_delivery(delivery)
 
 
-def _ends_moved_record(pair: Pair, kind: Kind, write: PlannedWrite) -> bool:
-    """Return whether a write removes a moved record's copy, or cancels its booking, which loses no data."""
-    if write.op == "delete":
-        return has_other_patients_copy(pair, kind)
-    return shows_moved_record(pair, kind) and kind.key_released(write.fields)
-
-
 def _triggers(pair: Pair, kind: Kind, side: Side, plan: Plan) -> list[str]:
     """Return the triggers of the write to `side`. A new record, a booking and its rejection have none."""
     source = pair.side(side.other)
@@ -98,7 +91,7 @@ def _triggers(pair: Pair, kind: Kind, side: Side, plan: Plan) -> list[str]:
     reasons = plan.visibility.reasons if plan.retracts and plan.visibility else ()
     if not FORBIDDING.isdisjoint(reasons):
         return []  # the copy must be withdrawn even if the change is a mistake
-    if side is Side.GOSUSLUGI and write and _ends_moved_record(pair, kind, write):
+    if side is Side.GOSUSLUGI and write and write.op == "delete" and has_other_patients_copy(pair, kind):
         return []  # the stop holds the new patient's copy instead
     if source.presence == Presence.GONE or Hold.REASSIGNED in pair.holds or Reason.OUTDATED in reasons:
         return [ChangeType.DELETES.at(side.other)]

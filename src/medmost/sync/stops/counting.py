@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from functools import cache, partial
 from typing import Final, NamedTuple
 
-from medmost.domain.reassignment import shows_moved_record
+from medmost.domain.reassignment import has_other_patients_copy
 from medmost.domain.record import BOTH, Side
 from medmost.domain.rereads import Group
 from medmost.domain.safety_stops import ChangeType
@@ -41,7 +41,7 @@ def _findings(work: UnitOfWork) -> Iterator[_Finding]:
         pending = filter(None, (work.delivery(pair, target) for target in BOTH))
         # A move counts although no stop holds the removal of its copy.
         row = work.rows.get(pair) if (side, change_type) == (Side.EMIAS, ChangeType.DELETES) else None
-        is_move = row is not None and shows_moved_record(row.pair, work.context.kind(row.pair.kind))
+        is_move = row is not None and has_other_patients_copy(row.pair, work.context.kind(row.pair.kind))
         if delivery := next(
             (item for item in pending if is_move or change_type.at(side) in item.triggers), None
         ):

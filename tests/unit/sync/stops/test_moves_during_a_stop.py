@@ -14,7 +14,7 @@ from medmost.domain.states import Hold, Presence
 from support.memory.app import ManualClock, mappings, memory_env
 from support.memory.clinic import ANNA, FIRST, SECOND, THIRD, ZOYA, Clinic
 from support.memory.fhir_clinic import FhirClinic, observation, patient, ref, report
-from support.memory.patients import document, records, release_stops, result, stops, visit, visits
+from support.memory.patients import document, records, release_stops, result, stops, visit
 
 pytestmark = pytest.mark.slow
 
@@ -81,19 +81,6 @@ async def test_mass_move_triggers_a_stop_even_if_few_new_patients_are_linked(
     await sync(clinic, "result")
     await release_stops(env)
     assert sorted(await sync(clinic, "result")) == sorted([SECOND] + [FIRST] * 24)
-
-
-@pytest.mark.parametrize("others", [SECOND, THIRD])
-async def test_moved_bookings_are_canceled_although_they_trigger_a_stop(clinic: Clinic, others: str) -> None:
-    env = clinic.env
-    for hour in range(21):
-        env.gosuslugi.put("visit", visit(Side.GOSUSLUGI, FIRST, hour))
-    await sync(clinic, "visit")
-    for id_ in env.emias.refs("visit"):
-        env.emias.edit("visit", id_, policyNumber=others)
-    await sync(clinic, "visit")
-    assert visits(env, Side.GOSUSLUGI) == [(FIRST, hour, "cancelled") for hour in range(21)]
-    assert await stops(env) == [("MM-BRAKE-DELETES", "deletes:21/20")]
 
 
 async def test_move_to_an_unidentified_card_removes_the_copy_during_a_stop(tmp_path: Path) -> None:

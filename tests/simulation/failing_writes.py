@@ -9,8 +9,7 @@ from typing import Any
 
 from medmost.domain.record import Side
 from medmost.features.daily_work.tasks import store as tasks
-from medmost.features.records.failed_deliveries.schemas import RetryFailedDeliveries
-from medmost.features.records.failed_deliveries.service import retry
+from medmost.features.records.failed_deliveries.service import retry_or_drop
 from medmost.store.records import deliveries
 from simulation.faults import FAILING_WRITES
 from simulation.runner import Plan, Simulation
@@ -130,7 +129,7 @@ class FailingWritesSimulation(Simulation):
 
         def retry_all(tx: Any) -> None:
             ids = [f"{row.pair}.{row.side}" for row in deliveries.list_failed(tx)]
-            retry(tx, app, RetryFailedDeliveries(ids))
+            retry_or_drop(tx, app, ids, "operator", drop=False)
 
         self.process.start_task(self.process.database.write(retry_all))
 

@@ -81,6 +81,7 @@ NOT_RUN: Final = {
     "page /link/esia": "needs a code from ESIA, so it runs as a part of /link/login",
     "page /link/receipt": "needs a withdrawal by the citizen; /link runs the same search for receipts",
     "page /sign-in/openid": "needs an OpenID provider",
+    "page /sign-in/openid/leave": "needs an OpenID provider",
     "page /sign-in/openid/return": "needs an OpenID provider",
 }
 """The discovered cases that the check cannot run, with the reasons."""

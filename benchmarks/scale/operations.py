@@ -43,12 +43,18 @@ async def _signature(city: Installation) -> bytes:
     return await signature(city, await s.DOCUMENT(city))
 
 
+async def _consent_list(city: Installation) -> bytes:
+    rows = [f"{row['oid']},{row['policy_number']},yes" for row in await s.new_consents(city)]
+    return "\n".join(["oid,policy_number,consent", *rows]).encode()
+
+
 def _connection(variant: str, clinic: Subject | str) -> Call:
     arguments: dict[str, Any] = {"clinics": [clinic], "kind": PILOT_KIND}
     proposal = response("clinics.connect", actor="senior", **arguments)
     return Call(f"clinics.connect {variant}", Phase.REWRITES, [proposal], **arguments)
 
 
+_UPLOAD: Final[dict[str, Any]] = {"name": "list.csv", "content": _consent_list}
 _OTHERS: Final[dict[str, Any]] = {"clinics": ["others"], "kind": PILOT_KIND}
 _DECIDED: Final = s.selected("SELECT id FROM conflict WHERE state != 'open' ORDER BY decided_at DESC")
 _DECISION: Final = response("conflicts.resolve", id=s.CONFLICT, take="emias", undo=True)
@@ -104,6 +110,8 @@ CALLS: Final = (
     Call("link.find", text=s.POLICY_NUMBER),
     Call("link.explain", links=[s.LINK]),
     Call("link.import", rows=s.new_consents, deliver=True),
+    Call("link.upload", **_UPLOAD),
+    Call("link.upload_decide", id=response("link.upload", "id", **_UPLOAD), confirmed=True),
     Call("link.confirm", id=s.suspended_link),
     Call("link.follow", pair=s.similar_policy, same=False),
     Call("link.revoke", id=s.LINK),
@@ -138,6 +146,7 @@ CALLS: Final = (
     Call("report.file", pair=s.RECORD),
     Call("report.decide", id=response("report.file", "id", pair=s.RECORD), confirmed=False, reply="checked"),
     *(Call(f"runs.{name}", what="audit", id=s.AUDIT) for name in ("show", "report", "sign")),
+    Call("findings.repair", ids=["0" * 20]),
     Call("runs.values", what="audit", id=s.AUDIT, number=0),
     Call("runs.ask", what="audit", kind="organization"),
     Call("system.try", side="emias", kind="policy"),
@@ -180,6 +189,12 @@ CALLS: Final = (
     ),
     Call(
         "stage.cancel",
+        Phase.REWRITES,
+        [response("stage.set", kind="policy", stage="double-entry")],
+        kind="policy",
+    ),
+    Call(
+        "stage.restart",
         Phase.REWRITES,
         [response("stage.set", kind="policy", stage="double-entry")],
         kind="policy",

@@ -8,7 +8,7 @@ from pathlib import Path
 from playwright.async_api import expect
 
 from browser.chromium import MARKS, MonitoredBrowser, axe_violations
-from support.console.server import console_env
+from support.console.server import console_env, policy
 from support.console.users import PASSWORD
 
 pytestmark = MARKS
@@ -35,7 +35,14 @@ async def test_counts_update_after_each_decision_and_bulk_undo_reverts_all(
         await expect(counts).to_have_text(["4"] * 8)
 
         await first.get_by_role("button", name="Во всех похожих").last.click()
-        await expect(page.get_by_role("status")).to_have_text("Решение применено ко всем похожим конфликтам.")
+        await expect(page.locator("[data-effect]")).to_have_text(
+            "Перезаписывает данные в системе «Госуслуги» (Полисы: 4)."
+        )
+        assert await axe_violations(page) == []
+        await page.get_by_role("button", name="Подтвердить").click()
+        await expect(page.get_by_role("status")).to_contain_text(
+            "Решение применено ко всем похожим конфликтам."
+        )
         await expect(page.locator("h1")).to_have_text("Задача закрыта")
         await server.backend.synchronize()
         emias = server.backend.emias
@@ -47,3 +54,25 @@ async def test_counts_update_after_each_decision_and_bulk_undo_reverts_all(
         assert conflicts["count"] == 4
         assert {emias.doc("policy", ref)["lastName"] for ref in emias.refs("policy")} == {"Ежова"}
         assert browser.errors == []
+
+
+async def test_shortcut_opens_the_warning_of_a_deletion(tmp_path: Path, browser: MonitoredBrowser) -> None:
+    async with console_env(tmp_path) as server, aclosing(browser):
+        backend = server.backend
+        ref = backend.emias.put("policy", policy(1))
+        await backend.synchronize()
+        backend.emias.edit("policy", ref, phone="+79161112233")
+        backend.gosuslugi.remove("policy", *backend.gosuslugi.refs("policy"))
+        await backend.synchronize()
+        page = await browser.page(viewport={"width": 1280, "height": 900})
+        token = await server.console.state.auth.sign_in("operator", PASSWORD)
+        await page.context.add_cookies([{"name": "medmost", "value": token, "url": server.url}])
+        await page.goto(f"{server.url}/tasks?next=")
+
+        await page.keyboard.press("1")
+        dialog = page.get_by_role("dialog")
+        await expect(dialog).to_contain_text("Удаляет записи в системе «ЕМИАС»")
+        assert (await server.operate("conflicts.page"))[1]["count"] == 1
+        await dialog.get_by_role("button", name="Выбрать: Госуслуги").click()
+        await expect(page.locator("tr[data-conflict]").get_by_role("status")).to_be_visible()
+        assert (backend.emias.refs("policy"), browser.errors) == ([], [])

@@ -64,12 +64,13 @@ async def env(
         yield Environment(systems, service, browser)
 
 
-async def sign_in_with_esia(page: Page, citizen: Body) -> None:
+async def sign_in_with_esia(page: Page, citizen: Body, *, is_first_time: bool = True) -> None:
     await expect(page.get_by_role("heading", name="Вход на Госуслуги")).to_be_visible()
     await page.get_by_label("логин", exact=False).first.fill(str(citizen["login"]))
     await page.get_by_label("Пароль").fill(str(citizen["password"]))
     await page.get_by_role("button", name="Войти", exact=True).click()
-    await page.get_by_role("button", name="Предоставить").click()
+    if is_first_time:
+        await page.get_by_role("button", name="Предоставить").click()
 
 
 async def adults(systems: Systems) -> list[Body]:
@@ -136,6 +137,10 @@ async def test_unverified_account_gets_an_explanation(env: Environment) -> None:
     await page.get_by_role("link", name="Войти через Госуслуги").click()
     await sign_in_with_esia(page, citizen)
     await expect(page.get_by_role("alert")).to_contain_text("не подтверждена")
+    assert (await has_no_overflow(page), await axe_violations(page)) == (True, [])
+    await page.get_by_role("link", name="Выйти и начать заново").click()
+    await page.get_by_role("link", name="Войти через Госуслуги").click()
+    await expect(page.get_by_label("Пароль")).to_be_visible()
     assert [
         error for error in env.browser.errors if not error.startswith(("403 ", "Failed to load resource"))
     ] == []
@@ -219,7 +224,8 @@ async def test_withdrawal_has_a_lasting_printable_receipt(env: Environment) -> N
     await expect(page.get_by_role("status")).to_contain_text("полиса продолжается")
     await inspect(page, "withdrawn")
     await page.get_by_role("button", name="Выйти").click()
-    await page.goto(env.systems.console + "/link/login?lang=ru")
+    await page.get_by_role("link", name="Войти через Госуслуги").click()
+    await sign_in_with_esia(page, citizen, is_first_time=False)  # the logout has ended ESIA's session too
     await page.get_by_role("link", name="Подтверждение отзыва согласия").click()
     await inspect(page, "receipt")
     await page.emulate_media(media="print")

@@ -91,12 +91,50 @@ async def test_citizen_types_a_policy_receives_a_result_and_withdraws(tmp_path, 
             await withdraw(page)
             (link,) = await run_operation(systems, "link.list", values=True)
             assert link["state"] == "revoked"
-            await page.get_by_role("button", name="Выйти").click()
-            await page.get_by_role("link", name="Выйти из Госуслуг").click()
-            await page.get_by_role("button", name="Logout").click()
-            await page.get_by_role("link", name="Войти через Госуслуги").click()
-            await expect(page.locator("[name=password]")).to_be_visible()
     assert not [error for error in browser.errors if "left the machine" in error]
+
+
+@pytest.mark.parametrize("server", SERVERS)
+async def test_citizens_who_share_a_browser_see_only_their_own_pages(tmp_path, browser, server):
+    async with simulator_process(tmp_path, people=15, seed=12, kinds=["policy"]) as systems:
+        gateway = RealGateway.connect(server, systems)
+        citizens = {uuid.uuid4().hex: citizen for citizen in (await patients(systems))[:2]}
+        for login, citizen in citizens.items():
+            await gateway.add_account(login, info_of(citizen, "VERIFIED"))
+        async with medmost(systems) as service:
+            page = await browser.page(viewport={"width": 360, "height": 740})
+            urls = []
+            page.on("request", lambda request: urls.append(URL(request.url)))
+            await page.goto(systems.console + "/link")
+            for login in (*citizens, *citizens):
+                await page.get_by_role("link", name="Войти через Госуслуги").click()
+                await enter_password(page, login)
+                await expect(page.get_by_role("heading", name="Мои полисы")).to_be_visible()
+                text = await page.locator("main").inner_text()
+                assert [name for name in citizens if citizens[name]["policy_number"][-4:] in text] == [login]
+                await page.get_by_role("button", name="Выйти").click()
+                if server == "oidc_provider":  # it always asks for a confirmation
+                    await page.get_by_role("button", name="Logout").click()
+            await expect(page.get_by_role("link", name="Войти через Госуслуги")).to_be_visible()
+            assert (await page.request.get(systems.console + "/link/export")).status == 400
+            hints = [url.query["id_token_hint"] for url in urls if "id_token_hint" in url.query]
+            assert len(hints) >= 4
+            assert not any(hint in service.logged() for hint in hints)
+            assert not [url for url in urls if "prompt" in url.query]
+            assert "MM-CHECK-LOGOUT" not in (await command(systems, "check", "--json")).out
+
+
+async def test_unfinished_logout_does_not_sign_the_next_person_in(tmp_path, browser):
+    async with simulator_process(tmp_path, people=10, kinds=["policy"]) as systems:
+        gateway = RealGateway.connect("oidc_provider", systems)
+        async with medmost(systems):
+            page = await sign_in(browser, gateway, info_of((await patients(systems))[0]))
+            await page.get_by_role("link", name="English").click()
+            await page.get_by_role("button", name="Log out").click()
+            await expect(page.get_by_role("button", name="Logout", exact=True)).to_be_visible()
+            await page.goto(systems.console + "/link")
+            await page.get_by_role("link", name="Log in through Gosuslugi").click()
+            await expect(page.locator("[name=password]")).to_be_visible()
 
 
 @pytest.mark.release
@@ -111,8 +149,13 @@ async def test_local_password_at_a_broker_gives_no_session(tmp_path, browser):
             await page.goto(str(URL(started.headers["location"]).without_query_params("kc_idp_hint")))
             await enter_password(page, login)
             await expect(page.get_by_text("MM-LINK-TOKEN")).to_be_visible()
-            assert (await page.goto(systems.console + "/link/export")).status == 400
+            assert (await page.request.get(systems.console + "/link/export")).status == 400
             assert "identity_provider" in (await command(systems, "check", "--json")).out
+            await gateway.add_account(f"esia-{login}", info_of((await patients(systems))[0]))
+            await page.get_by_role("link", name="Выйти и начать заново").click()
+            await page.get_by_role("link", name="Войти через Госуслуги").click()
+            await enter_password(page, f"esia-{login}")
+            await expect(page.get_by_role("heading", name="Мои полисы")).to_be_visible()
 
 
 async def test_federal_channels_need_no_request_to_esia(tmp_path, browser):

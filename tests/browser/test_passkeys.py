@@ -90,6 +90,8 @@ async def test_passkey_signs_in_and_recovery_code_replaces_a_lost_one(
     await expect(page.get_by_label("Имя")).to_be_visible()
     await sign_in(page, address, "vera", code=recovery_codes[0])
     await page.get_by_role("button", name="Удалить: Ключ на связке").click()
+    await expect(page.get_by_role("dialog")).to_contain_text("резервные коды тоже будут удалены")
+    await page.get_by_role("dialog").get_by_role("button", name="Удалить").click()
     await expect(page.get_by_role("status")).to_have_text("Ключ доступа удалён.")
     await page.get_by_role("button", name="Выйти").click()
     await expect(page.get_by_label("Имя")).to_be_visible()

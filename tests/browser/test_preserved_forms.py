@@ -140,7 +140,6 @@ async def test_reauthentication_preserves_the_erasure_form(console: Console) -> 
     )
     await page.locator("[name=policy_number]").fill("123")
     await page.locator("[name=reason]").fill("заявление 17")
-    await page.locator("[name=sure]").check()
     await page.locator("main form button").click()
     dialog = page.get_by_role("dialog")
     await expect(dialog).to_be_visible()

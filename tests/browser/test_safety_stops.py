@@ -52,7 +52,7 @@ async def test_safety_stop_is_reviewed_and_released(tmp_path: Path, browser: Mon
         await page.locator(f"tr{HELD} input").first.check()
         await page.get_by_label("Причина возобновления").fill("клиника подтвердила")
         await page.get_by_role("button", name="Разрешить выбранные").click()
-        await expect(page.get_by_role("status")).to_contain_text("Выбранные изменения отправляются")
+        await expect(page.get_by_role("status")).to_contain_text("Эти изменения отправляются")
         await env.synchronize()
         await page.reload()
         await expect(page.locator(f"tr{HELD}")).to_have_count(2)
@@ -66,7 +66,10 @@ async def test_safety_stop_is_reviewed_and_released(tmp_path: Path, browser: Mon
         senior = await open_as(server, browser, "senior")
         await senior.goto(page.url)
         await senior.get_by_role("button", name="Утвердить").click()
-        await expect(senior.get_by_role("status")).to_have_text("Массовое действие выполнено.")
+        await expect(senior.get_by_role("dialog")).to_contain_text("Удаляет записи в системе «Госуслуги»")
+        assert await axe_violations(senior) == []
+        await senior.get_by_role("dialog").get_by_role("button", name="Утвердить").click()
+        await expect(senior.get_by_role("status")).to_contain_text("Массовое действие выполнено.")
         await env.synchronize()
         assert len(env.gosuslugi.refs("policy")) == 2
         assert browser.errors == []
@@ -121,6 +124,7 @@ async def test_clinic_is_disconnected_and_connected(tmp_path: Path, browser: Mon
         await admin.set_viewport_size({"width": 390, "height": 800})
         assert await has_no_overflow(admin)
         await admin.get_by_role("button", name="Утвердить").click()
+        await admin.get_by_role("dialog").get_by_role("button", name="Утвердить").click()
         await expect(admin.get_by_role("status")).to_contain_text("Подключено")
         assert await published_after() == ["before", "during"]
         await expect(notice).to_have_count(0)

@@ -14,6 +14,7 @@ from browser.chromium import MARKS, MonitoredBrowser, axe_violations, has_no_ove
 from medmost.features.daily_work.tasks import views
 from medmost.store.controls import safety_stops
 from medmost.web.params import LIST_PAGE_SIZE
+from support.console.action_cases.tasks import change_notes, dismiss_first, unseen_notes
 from support.console.server import ConsoleEnv, console_env, policy
 from support.console.users import PASSWORD
 from support.memory.app import ManualClock
@@ -164,3 +165,22 @@ async def test_stop_counts_held_changes_and_links_to_its_proposal(env: ConsoleEn
     await page.get_by_role("link", name="View proposal").click()
     await expect(main).to_contain_text("A shift lead must approve the proposal.")
     await check_layout(page)
+
+
+@pytest.mark.parametrize("is_dismissed", [True, False])
+async def test_outdated_dismissal_tells_the_truth(
+    env: ConsoleEnv, page: Page, browser: MonitoredBrowser, is_dismissed: bool
+) -> None:
+    await unseen_notes(env)
+    await page.route("**/events/*", lambda route: route.fulfill(content_type="text/event-stream", body=""))
+    await page.goto(f"{env.url}/tasks?next=")
+    await (dismiss_first if is_dismissed else change_notes)(env)
+    await page.get_by_role("button", name="Dismiss").click()
+    await expect(page.locator("main")).to_contain_text(
+        "Nothing changed" if is_dismissed else "MM-ACTION-STALE"
+    )
+    if not is_dismissed:
+        browser.errors.clear()  # status 409
+        await page.get_by_role("button", name="Dismiss").click()
+        await expect(page.get_by_role("status")).to_contain_text("Accepted")
+    await expect(page.get_by_role("heading", level=1)).to_have_text("The task is closed")

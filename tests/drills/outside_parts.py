@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import re
 import time
+import uuid
 from contextlib import suppress
 from datetime import datetime, timedelta
 from types import SimpleNamespace
@@ -238,7 +239,7 @@ class FailingSite(Site):
         page._login._validator.subject = lambda *_: asyncio.sleep(0, "1")
         page._login._fetch_account = lambda *_: asyncio.sleep(0, SimpleNamespace(trusted=True, oid="1"))
         with suppress(MedmostError):
-            cookie, url = await page.start_login(None, "en")
+            cookie, url = await page.start_login(None, "en", uuid.uuid4().hex)
             return bool(await page.finish_login(cookie, {"state": parse_qs(url)["state"][0], "code": "c"}))
         return False
 

@@ -173,7 +173,7 @@ def test_stage_that_permits_the_correction_keeps_its_delay(site):
     async def scenario():
         await site.fail_correction()
         count = len(site.writes)
-        await site.do("stage.set", kind="result", stage="full", actor="anna")
+        await site.do("stage.set", kind="result", stage="roll-out:100", actor="anna")
         await asyncio.sleep(10 * MINUTE)
         assert 1 <= len(site.writes) - count <= 5  # the fast retries would make eight
 

@@ -9,7 +9,8 @@ from typing import Any
 
 from medmost.domain.record import Side
 from medmost.features.daily_work.tasks import store as tasks
-from medmost.features.records.failed_deliveries.service import retry_or_drop
+from medmost.features.records.failed_deliveries.schemas import RetryFailedDeliveries
+from medmost.features.records.failed_deliveries.service import retry
 from medmost.store.records import deliveries
 from simulation.faults import FAILING_WRITES
 from simulation.runner import Plan, Simulation
@@ -129,7 +130,7 @@ class FailingWritesSimulation(Simulation):
 
         def retry_all(tx: Any) -> None:
             ids = [f"{row.pair}.{row.side}" for row in deliveries.list_failed(tx)]
-            retry_or_drop(tx, app, ids, "operator", drop=False)
+            retry(tx, app, RetryFailedDeliveries(ids))
 
         self.process.start_task(self.process.database.write(retry_all))
 

@@ -4,6 +4,7 @@ A service's URL is its issuer. Both have the client `medmost` with the secret `t
 URI `http://127.0.0.1:PORT/link/esia`, and return the person in the UserInfo claim `info`. They start without
 accounts. `oidc_provider/server.mjs` shows how to add one. Keycloak's administrator is `admin`, with the same
 secret. Its realm `esia` plays ESIA, and its realm `gateway` is a broker that also has local passwords.
+That realm may have only the settings that `docs/en/registration.md` names.
 """
 
 from __future__ import annotations

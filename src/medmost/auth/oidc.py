@@ -71,8 +71,12 @@ class Provider:
         self._settings = settings
         self._client.renew_secret(settings)
 
-    async def start_login(self, back: str, *, again: bool = False) -> tuple[str, str]:
+    async def start_login(
+        self, back: str, *, again: bool = False, logged_out_at: float | None = None
+    ) -> tuple[str, str]:
         """Start a sign-in and return the cookie to set and the URL to redirect the browser to.
+
+        `logged_out_at` is the time of the browser's last sign-out, unless it has signed in since.
 
         Raises:
             Transient MM-OPENID-DOWN: The provider is unavailable.
@@ -81,12 +85,21 @@ class Provider:
         attempt = LoginAttempt(
             state=state, nonce=nonce, verifier=verifier, at=self._now(), back=back, again=again
         )
-        extra = {"prompt": "login", "max_age": "0"} if again else {}
+        has_logout = bool((await self._client.metadata()).get("end_session_endpoint"))
+        after_logout = self._client.after_logout(logged_out_at, has_logout=has_logout)
+        extra = {"prompt": "login", "max_age": "0"} if again else after_logout
         url = await self._client.authorization_url(
             self._redirect_uri, state=state, nonce=nonce, verifier=verifier, extra=extra
         )
         encrypted = self._cipher.encrypt("openid", "attempt", None, msgspec.json.encode(attempt))
         return base64.urlsafe_b64encode(encrypted).decode(), url
+
+    async def logout(self) -> tuple[str, float]:
+        """Return the provider's logout URL, which may be empty, and the time of the logout.
+
+        The URL has no ID token, because console sessions are in the database, and tokens are never stored.
+        """
+        return await self._client.logout_url(), self._now()
 
     def read_attempt(self, cookie: str, state: str) -> LoginAttempt:
         """Return the sign-in attempt stored in the browser's cookie.

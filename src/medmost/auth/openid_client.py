@@ -1,14 +1,17 @@
 """An OpenID Connect client: discovery, authorization code flow with PKCE, ID token validation and UserInfo.
 
-Follows OpenID Connect Core 1.0 §3.1, Discovery 1.0 §4, RFC 7636 and RFC 9700. Staff and citizens each have
-their own instance. It knows nothing about sessions or roles, and never stores the provider's tokens.
+Follows OpenID Connect Core 1.0 §3.1, Discovery 1.0 §4, RP-Initiated Logout 1.0, RFC 7636 and RFC 9700. Staff
+and citizens each have their own instance. It knows nothing about sessions or roles, and never stores the
+provider's tokens.
 """
 
 from __future__ import annotations
 
 import base64
 import hashlib
+import json
 from collections.abc import Callable, Mapping
+from contextlib import suppress
 from typing import Any, Final, NamedTuple
 from urllib.parse import quote, urlencode
 
@@ -23,6 +26,7 @@ from medmost.crypto.tls import default_https_context
 from medmost.domain.errors import Refused, Transient
 from medmost.systems.http.aiohttp_transport import connection_options
 from medmost.systems.http.network_errors import ConnectionProblem, diagnose_connection
+from medmost.systems.oauth_errors import standard_code
 from medmost.translation import gettext as _
 
 log = structlog.get_logger("medmost.console")
@@ -36,10 +40,11 @@ _REQUIRED_METADATA: Final = ("authorization_endpoint", "token_endpoint", "jwks_u
 
 
 class Tokens(NamedTuple):
-    """The claims of a validated ID token, and the access token that came with it."""
+    """A validated ID token with its claims, and the access token that came with it."""
 
     claims: dict[str, Any]
     access_token: str | None
+    id_token: str
 
 
 class OpenIdClient:
@@ -105,9 +110,36 @@ class OpenIdClient:
         elif secret:
             form["client_secret"] = secret
         response = await self._request("POST", str(metadata["token_endpoint"]), form, headers)
-        claims = await self._validate_id_token(str(response.get("id_token", "")), nonce)
+        id_token = str(response.get("id_token", ""))
+        claims = await self._validate_id_token(id_token, nonce)
         self._logged_failure = ""
-        return Tokens(claims, response.get("access_token"))
+        return Tokens(claims, response.get("access_token"), id_token)
+
+    async def logout_url(self, id_token: str = "", redirect_uri: str = "") -> str:
+        """Return the URL that ends the browser's session at the provider, or an empty string.
+
+        This works while the provider is down, if its metadata has ever been read. The browser returns to
+        `redirect_uri` only with an ID token, because some providers reject the URI alone.
+        """
+        if not self._metadata:
+            with suppress(Transient):
+                await self.metadata()
+        if not (endpoint := self._metadata.get("end_session_endpoint")):
+            return ""
+        hint = {"id_token_hint": id_token, "post_logout_redirect_uri": redirect_uri} if id_token else {}
+        return with_query(str(endpoint), {"client_id": self._settings.client_id, **hint})
+
+    def after_logout(self, logged_out_at: float | None, *, has_logout: bool) -> dict[str, str]:
+        """Return the authorization parameters that keep a browser's next user out of the last one's session.
+
+        `max_age` has an effect only if that session has survived the provider's logout, for example during an
+        outage. `prompt=login` is the last resort, because Keycloak then rejects any other user.
+        """
+        if logged_out_at is None:
+            return {}
+        if not has_logout:
+            return {"prompt": "login"}
+        return {"max_age": str(max(0, int(self._now() - logged_out_at)))}
 
     async def user_info(self, tokens: Tokens) -> dict[str, Any] | None:
         """Return the claims of the UserInfo endpoint, or None if the provider does not offer it.
@@ -123,7 +155,7 @@ class OpenIdClient:
         claims = await self._request("GET", str(endpoint), headers=headers)
         if claims.get("sub") != tokens.claims["sub"]:
             log.warning("OpenID UserInfo response rejected, because it describes another user")
-            raise _invalid_response()
+            raise _invalid_response("UserInfo describes another user")
         return claims
 
     async def metadata(self, *, fresh: bool = False) -> dict[str, Any]:
@@ -170,7 +202,7 @@ class OpenIdClient:
                 return claims
             except (JoseError, ValueError) as error:
                 log.warning("ID token validation failed", why=type(error).__name__)
-        raise _invalid_response()
+        raise _invalid_response("the ID token is invalid")
 
     async def _request(
         self,
@@ -200,14 +232,15 @@ class OpenIdClient:
             ):
                 if response.status == 401 and form is not None:  # RFC 6749 §5.2; the body may be empty
                     raise self._log_once(_client_rejected(self._section))
-                body = await response.json(content_type=None)
+                body = _parse_json(await response.read())
+                if response.status == 200 and response.content_type == "application/jwt":
+                    raise self._log_once(_unavailable("UserInfo must be JSON, not a signed or encrypted JWT"))
                 if response.status == 400 and form is not None and isinstance(body, dict):
                     if body.get("error") in ("invalid_client", "unauthorized_client"):
                         raise self._log_once(_client_rejected(self._section))
-                    log.warning(
-                        "OpenID provider rejected the authorization code", why=str(body.get("error", ""))[:40]
-                    )
-                    return {}
+                    code = standard_code(body.get("error")) or "HTTP 400"
+                    log.warning("OpenID provider rejected the authorization code", why=code)
+                    raise _invalid_response(f"the authorization code was rejected ({code})")
                 if response.status != 200 or not isinstance(body, dict):
                     raise self._log_once(_unavailable(f"unexpected response, HTTP {response.status}"))
                 return body
@@ -274,10 +307,19 @@ def parse_signing_keys(keys: Any) -> KeySet:
     return KeySet(readable)
 
 
-def _invalid_response() -> Refused:
+def _parse_json(body: bytes) -> Any:
+    """Return None for any other format, such as the error page of a proxy."""
+    try:
+        return json.loads(body)
+    except ValueError:
+        return None
+
+
+def _invalid_response(reason: str) -> Refused:
     return Refused(
         "MM-OPENID-TOKEN",
         _("the provider's response could not be validated: sign in again or contact an administrator"),
+        reason=reason,
     )
 
 

@@ -15,6 +15,9 @@ import msgspec
 from cryptography.hazmat.primitives.hashes import SHA1
 from cryptography.hazmat.primitives.twofactor.totp import TOTP
 
+from medmost.operations.effects import Effect, Loss
+from medmost.translation import gettext as _
+
 STEP_SECONDS: Final = 30
 """TOTP time step, in seconds. The previous code is also valid, because typing takes time (RFC 6238 §5.2)."""
 RECOVERY_CODE_COUNT: Final = 8
@@ -33,6 +36,10 @@ class Passkey(msgspec.Struct, frozen=True, kw_only=True):
     name: str
     credential: bytes
     used: float = 0.0
+
+    @property
+    def id(self) -> str:
+        return hashlib.sha256(self.credential).hexdigest()[:16]
 
 
 class SecondFactor(msgspec.Struct, frozen=True, kw_only=True):
@@ -62,9 +69,38 @@ class SecondFactor(msgspec.Struct, frozen=True, kw_only=True):
         return msgspec.structs.replace(self, spare=remaining) if len(remaining) < len(self.spare) else None
 
 
-def new_secret() -> str:
-    """Generate a secret in the Base32 form that users enter in an authenticator app."""
-    return base64.b32encode(secrets.token_bytes(_SECRET_BYTES)).decode()
+def authenticator_effect(factor: SecondFactor) -> Effect:
+    """Return what a new authenticator key replaces."""
+    losses = [Loss("key", _("The previous key stops working."))] if factor.secret else []
+    if factor.secret or factor.passkeys:
+        losses.append(Loss("recovery codes", _("New recovery codes replace the previous ones.")))
+    return Effect((f"authenticator {hashlib.sha256(factor.secret).hexdigest()}",), losses=tuple(losses))
+
+
+def passkey_removal_effect(factor: SecondFactor, id_: str) -> Effect:
+    """Return what the removal of a passkey loses. The effect is empty if the passkey is gone."""
+    if all(passkey.id != id_ for passkey in factor.passkeys):
+        return Effect()
+    losses = [Loss("passkey", _("This passkey stops working, and your other sessions end."))]
+    if not factor.secret and all(passkey.id == id_ for passkey in factor.passkeys):
+        losses.append(
+            Loss("last", _("It is your last second factor, so the recovery codes are deleted too."))
+        )
+    return Effect((f"passkey {id_}",), losses=tuple(losses))
+
+
+def new_secret(previous: str = "") -> str:
+    """Generate a secret in the Base32 form that users enter in an app, unless `previous` is a valid one."""
+    return base64.b32encode(parse_secret(previous) or secrets.token_bytes(_SECRET_BYTES)).decode()
+
+
+def parse_secret(secret: str) -> bytes | None:
+    """Decode a secret. Return None if it is malformed."""
+    try:
+        key = base64.b32decode(re.sub(r"\s", "", secret).upper())
+    except ValueError:
+        return None
+    return key if len(key) == _SECRET_BYTES else None
 
 
 def enroll_totp(secret: str, code: str, now: float) -> tuple[SecondFactor, list[str]] | None:
@@ -73,11 +109,8 @@ def enroll_totp(secret: str, code: str, now: float) -> tuple[SecondFactor, list[
     The plaintext codes are available only this once. Return None if `secret` is malformed or `code` was not
     generated from it.
     """
-    try:
-        key = base64.b32decode(re.sub(r"\s", "", secret).upper())
-    except ValueError:
-        return None
-    factor = SecondFactor(secret=key).after(code, now) if len(key) == _SECRET_BYTES else None
+    key = parse_secret(secret)
+    factor = SecondFactor(secret=key).after(code, now) if key else None
     if factor is None:
         return None
     return with_recovery_codes(factor)
@@ -87,7 +120,7 @@ def with_recovery_codes(factor: SecondFactor) -> tuple[SecondFactor, list[str]]:
     """Generate new recovery codes and return the updated factor and the codes in plaintext."""
     codes = [
         base64.b32encode(secrets.token_bytes(_RECOVERY_CODE_BYTES)).decode()
-        for _ in range(RECOVERY_CODE_COUNT)
+        for __ in range(RECOVERY_CODE_COUNT)
     ]
     digests = tuple(hashlib.sha256(code.encode()).digest() for code in codes)
     formatted = ["-".join(re.findall("....", code)) for code in codes]

@@ -6,6 +6,7 @@ import asyncio
 import hashlib
 import secrets
 from collections.abc import Awaitable, Callable, Collection
+from functools import partial
 from typing import Final
 
 import msgspec
@@ -24,7 +25,7 @@ from medmost.domain.errors import Fatal, Refused
 from medmost.logging import mask_user_text
 from medmost.store.database import Database
 from medmost.store.history import journal
-from medmost.store.transaction import Transaction
+from medmost.store.transaction import Transaction, lock_exclusive
 from medmost.translation import gettext as _
 
 log = structlog.get_logger("medmost.console")
@@ -92,8 +93,7 @@ class Auth:
         Raises:
             Fatal MM-USER-LOCKED: There were too many failed attempts for this name in the last 15 minutes.
         """
-        await self._throttle.admit(name, address)
-        account = await self._database.read(lambda tx: accounts.by_name(tx, name))
+        account = await self._admit(name, address)
         is_active = account is not None and account.disabled_at is None
         async with self._hash_slots:
             password_matches = await passwords.verify_password(
@@ -107,6 +107,14 @@ class Auth:
             return None
         self._throttle.record_success(name, address)
         return await self._create_session(name, self._now())
+
+    async def _admit(self, name: str, address: str) -> accounts.UserAccount | None:
+        """Wait for the throttle, and return the account. A new password or a reset factor ends a lockout."""
+        read = partial(accounts.by_name, name=name)
+        if account := await self._database.read(read):
+            self._throttle.note_credentials(name, (account.password, account.second_factor is None))
+        await self._throttle.admit(name, address)
+        return await self._database.read(read)  # it may have changed during the wait
 
     async def sign_in_with_provider(self, provider_user: ProviderUser) -> str:
         """Sign in a user authenticated by the OpenID provider and return the token of a new session.
@@ -148,8 +156,7 @@ class Auth:
         Raises:
             Fatal MM-USER-LOCKED: There were too many failed attempts, as in `sign_in`.
         """
-        await self._throttle.admit(user.name, address)
-        account = await self._database.read(lambda tx: accounts.by_name(tx, user.name))
+        account = await self._admit(user.name, address)
         async with self._hash_slots:
             password_matches = await passwords.verify_password(
                 password, account.password if account else None
@@ -287,74 +294,101 @@ class Auth:
     def _encrypt_factor(self, name: str, factor: SecondFactor) -> bytes:
         return self._cipher.encrypt("account", name, None, msgspec.json.encode(factor))
 
-    async def enable_totp(self, user: SignedInUser, secret: str, code: str) -> list[str]:
+    async def enable_totp(
+        self, user: SignedInUser, secret: str, code: str, seen: str | None = None
+    ) -> list[str]:
         """Enable one-time codes from `secret` for the account and end its other sessions.
 
         Returns:
-            Single-use recovery codes. Only their digests are stored.
+            Single-use recovery codes, of which only digests are stored. None are issued if the account
+            already has this secret.
 
         Raises:
             Fatal MM-USER-CODE: `code` was not generated from `secret`.
+            Unconfirmed: `seen` does not cover what the new key replaces.
         """
-        enrollment = second_factor.enroll_totp(secret, code, self._now())
-        if enrollment is None:
-            raise Fatal(
-                "MM-USER-CODE",
-                _(
-                    "the code is invalid: enter the key in the authenticator app again and check the "
-                    "phone's clock"
-                ),
-            )
-        factor, recovery_codes = enrollment
-        current = await self.get_second_factor(user)
-        factor = msgspec.structs.replace(factor, passkeys=current.passkeys)
-        await self._save_factor(user, factor, "user.code")
-        return recovery_codes
 
-    async def add_passkey(self, user: SignedInUser, response: str, name: str) -> list[str]:
+        def enable(tx: Transaction) -> list[str]:
+            current = self._locked_factor(tx, user)
+            if current.secret == second_factor.parse_secret(secret):
+                return []
+            second_factor.authenticator_effect(current).check(seen)
+            enrollment = second_factor.enroll_totp(secret, code, self._now())
+            if enrollment is None:
+                message = _("the code is invalid: enter the current code again, and check the phone's clock")
+                raise Fatal("MM-USER-CODE", message)
+            factor, recovery_codes = enrollment
+            self._save_factor(
+                tx, user, msgspec.structs.replace(factor, passkeys=current.passkeys), "user.code"
+            )
+            return recovery_codes
+
+        return await self._database.write(enable)
+
+    async def add_passkey(self, user: SignedInUser, response: str, name: str) -> list[str] | None:
         """Register a passkey that the browser created and end the account's other sessions.
 
         Returns:
-            Recovery codes if this is the account's first second factor, otherwise an empty list.
+            Recovery codes if this is the account's first second factor, otherwise an empty list. None if the
+            account already has this passkey.
 
         Raises:
-            Fatal MM-USER-PASSKEY: The browser's response does not contain a valid new passkey.
+            Fatal MM-USER-PASSKEY: The browser's response does not contain a valid passkey.
         """
-        current = await self.get_second_factor(user)
-        recovery_codes = list[str]()
         passkey = self.passkeys.verify_registration(response, name)
         if passkey is None:
             raise Fatal("MM-USER-PASSKEY", _("the passkey was not added: try again"))
-        factor = msgspec.structs.replace(current, passkeys=(*current.passkeys, passkey))
-        if current == SecondFactor():
-            factor, recovery_codes = second_factor.with_recovery_codes(factor)
-        await self._save_factor(user, factor, "user.passkey")
-        return recovery_codes
 
-    async def remove_passkey(self, user: SignedInUser, index: int) -> None:
-        """Remove the passkey at `index` and end the account's other sessions.
+        def add(tx: Transaction) -> list[str] | None:
+            current = self._locked_factor(tx, user)
+            if any(other.id == passkey.id for other in current.passkeys):
+                return None
+            recovery_codes = list[str]()
+            factor = msgspec.structs.replace(current, passkeys=(*current.passkeys, passkey))
+            if current == SecondFactor():
+                factor, recovery_codes = second_factor.with_recovery_codes(factor)
+            self._save_factor(tx, user, factor, "user.passkey")
+            return recovery_codes
+
+        return await self._database.write(add)
+
+    async def remove_passkey(self, user: SignedInUser, id_: str, seen: str | None = None) -> bool:
+        """Remove a passkey and end the account's other sessions. Return False if it is already gone.
 
         Removing the last passkey disables the second factor, unless an authenticator app is configured.
         """
-        current = await self.get_second_factor(user)
-        remaining = tuple(passkey for position, passkey in enumerate(current.passkeys) if position != index)
-        factor = msgspec.structs.replace(current, passkeys=remaining) if remaining or current.secret else None
-        await self._save_factor(user, factor, "user.forget-passkey")
+
+        def remove(tx: Transaction) -> bool:
+            current = self._locked_factor(tx, user)
+            effect = second_factor.passkey_removal_effect(current, id_)
+            effect.check(seen)
+            if effect.is_empty:
+                return False
+            remaining = tuple(passkey for passkey in current.passkeys if passkey.id != id_)
+            factor = msgspec.structs.replace(current, passkeys=remaining)
+            self._save_factor(
+                tx, user, factor if remaining or current.secret else None, "user.forget-passkey"
+            )
+            return True
+
+        return await self._database.write(remove)
 
     async def get_second_factor(self, user: SignedInUser) -> SecondFactor:
         """Return the user's second factor, or an empty one if none is configured."""
         account = await self._database.read(lambda tx: accounts.by_name(tx, user.name))
         return self._decrypt_factor(account) or SecondFactor()
 
-    async def _save_factor(self, user: SignedInUser, factor: SecondFactor | None, action: str) -> None:
+    def _locked_factor(self, tx: Transaction, user: SignedInUser) -> SecondFactor:
+        lock_exclusive(tx)  # a form may be submitted twice at the same time
+        return self._decrypt_factor(accounts.by_name(tx, user.name)) or SecondFactor()
+
+    def _save_factor(
+        self, tx: Transaction, user: SignedInUser, factor: SecondFactor | None, action: str
+    ) -> None:
         encrypted = None if factor is None else self._encrypt_factor(user.name, factor)
-
-        def save(tx: Transaction) -> None:
-            accounts.set_second_factor(tx, user.name, encrypted)
-            accounts.end_sessions(tx, user.name, but=user.digest)
-            self._write_journal(tx, action, user.name)
-
-        await self._database.write(save)
+        accounts.set_second_factor(tx, user.name, encrypted)
+        accounts.end_sessions(tx, user.name, but=user.digest)
+        self._write_journal(tx, action, user.name)
 
     async def change_password(self, user: SignedInUser, password: str) -> str:
         """Change the user's password, end all existing sessions and return the token of a new session.

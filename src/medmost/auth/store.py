@@ -75,11 +75,10 @@ def list_accounts(tx: Transaction) -> list[UserAccount]:
     return select_rows(tx, UserAccount, "account", "ORDER BY name")
 
 
-def set_password(tx: Transaction, name: str, password: str) -> bool:
-    """Store a password hash and end the account's sessions. Return False if the account does not exist."""
-    updated = tx.execute("UPDATE account SET password = ? WHERE name = ?", (password, name)).rowcount == 1
+def set_password(tx: Transaction, name: str, password: str) -> None:
+    """Store a password hash and end the account's sessions."""
+    tx.execute("UPDATE account SET password = ? WHERE name = ?", (password, name))
     end_sessions(tx, name)
-    return updated
 
 
 def set_role(tx: Transaction, account: UserAccount, role: str, snils: bytes | None = None) -> None:
@@ -98,9 +97,9 @@ def set_subject(tx: Transaction, name: str, subject: str) -> None:
     tx.execute("UPDATE account SET subject = ? WHERE name = ?", (subject, name))
 
 
-def set_second_factor(tx: Transaction, name: str, factor: bytes | None) -> bool:
-    """Store or clear the encrypted second factor. Return False if the account does not exist."""
-    return tx.execute("UPDATE account SET second_factor = ? WHERE name = ?", (factor, name)).rowcount == 1
+def set_second_factor(tx: Transaction, name: str, factor: bytes | None) -> None:
+    """Store or clear the encrypted second factor."""
+    tx.execute("UPDATE account SET second_factor = ? WHERE name = ?", (factor, name))
 
 
 def use_second_factor(tx: Transaction, account: UserAccount, updated_factor: bytes) -> bool:
@@ -113,11 +112,10 @@ def use_second_factor(tx: Transaction, account: UserAccount, updated_factor: byt
     return tx.execute(query, (updated_factor, account.name, account.second_factor)).rowcount == 1
 
 
-def disable(tx: Transaction, name: str, at: float | None) -> bool:
+def disable(tx: Transaction, name: str, at: float | None) -> None:
     """Disable an account, or enable it if `at` is None, and end all of its sessions."""
-    updated = tx.execute("UPDATE account SET disabled_at = ? WHERE name = ?", (at, name)).rowcount == 1
+    tx.execute("UPDATE account SET disabled_at = ? WHERE name = ?", (at, name))
     end_sessions(tx, name)
-    return updated
 
 
 def create_session(tx: Transaction, session: UserSession) -> None:

@@ -38,6 +38,13 @@ class AttemptThrottle:
         self._failures: dict[tuple[str, str], list[float]] = {}  # (name, address) -> failure times
         self._next_slot: dict[str, float] = {}
         self._trusted: set[tuple[str, str]] = set()  # (name, address) of successful sign-ins
+        self._credentials: dict[str, object] = {}  # of existing accounts, at their last attempt
+
+    def note_credentials(self, name: str, credentials: object) -> None:
+        """Clear the failures of an account whose credentials have been replaced, in any process."""
+        if self._credentials.setdefault(name, credentials) != credentials:
+            self._credentials[name] = credentials
+            self._failures = {key: times for key, times in self._failures.items() if key[0] != name}
 
     async def admit(self, name: str, address: str) -> None:
         """Wait until an attempt is allowed. Call this before verifying the password.
@@ -89,5 +96,8 @@ class AttemptThrottle:
 def _locked() -> Fatal:
     return Fatal(
         "MM-USER-LOCKED",
-        _("too many failed attempts from this address: wait 15 minutes or sign in from another location"),
+        _(
+            "too many failed attempts from this address: wait 15 minutes, or ask an administrator for a new "
+            "password"
+        ),
     )

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import re
 from typing import Any, Final
-from urllib.parse import urlencode, urlsplit
+from urllib.parse import urlencode
 
 import structlog
 from litestar import Response
@@ -17,10 +17,12 @@ from litestar.response import Redirect
 
 from medmost.domain.errors import MedmostError
 from medmost.i18n.names import Lang
+from medmost.operations.effects import Unconfirmed
 from medmost.translation import Message
 from medmost.translation import gettext as _
+from medmost.web.forms import originating_page
 from medmost.web.guards import WebRequest, page_language
-from medmost.web.rendering import render_screen
+from medmost.web.rendering import render_screen, render_unconfirmed
 from medmost.web.responses import PROBLEM_JSON, status_of
 
 log = structlog.get_logger("medmost.console")
@@ -130,16 +132,16 @@ def on_medmost(request: WebRequest, error: MedmostError) -> Response[Any]:
     status = status_of(error)
     log.warning("request failed", code=error.code)
     if _is_browser_request(request):
+        if isinstance(error, Unconfirmed):
+            return render_unconfirmed(request, error)
         if error.code == "MM-WEB-PROVE":
             return Redirect(
-                f"/sign-in/again?{urlencode({'next': _originating_page(request)})}", status_code=303
+                f"/sign-in/again?{urlencode({'next': originating_page(request)})}", status_code=303
             )
         if error.code == "MM-WEB-FACTOR" and request.method == "GET":
             return Redirect("/own", status_code=303)
         if error.code == "MM-WEB-READING":
-            return Redirect(
-                f"/own/reading?{urlencode({'next': _originating_page(request)})}", status_code=303
-            )
+            return Redirect(f"/own/reading?{urlencode({'next': originating_page(request)})}", status_code=303)
         detail = error.en if page_language(request) == "en" else error.ru
         return render_screen(
             request,
@@ -154,15 +156,7 @@ def on_medmost(request: WebRequest, error: MedmostError) -> Response[Any]:
 
 def _back_link(request: WebRequest) -> str:
     """Return the target of an error page's back link: the submitting page, or the overview after a GET."""
-    return _originating_page(request) if request.method != "GET" else "/"
-
-
-def _originating_page(request: WebRequest) -> str:
-    """Return the page to send the user back to: the request path for a GET, otherwise the referrer."""
-    if request.method == "GET":
-        return request.url.path
-    referrer = urlsplit(request.headers.get("referer", ""))
-    return referrer.path + (f"?{referrer.query}" if referrer.query else "") or "/"
+    return originating_page(request) if request.method != "GET" else "/"
 
 
 def on_recursion(request: WebRequest, error: RecursionError) -> Response[Any]:

@@ -25,6 +25,7 @@ from medmost.features.daily_work.status import schemas as status
 from medmost.features.daily_work.tasks import schemas as tasks
 from medmost.features.federal.booking import schemas as booking
 from medmost.features.federal.documents import schemas as documents
+from medmost.features.reconciliation.audit import schemas as audit
 from medmost.features.records.assignments import schemas as assignments
 from medmost.features.records.conflicts import schemas as conflicts
 from medmost.features.records.failed_deliveries import schemas as failed_deliveries
@@ -36,6 +37,9 @@ from medmost.features.setup.checks import schemas as checks
 from medmost.web.params import After, OneKind, ShortText
 from medmost.web.route_factory import route
 
+ProposalIds = Annotated[
+    str | None, QueryParameter(max_length=500, description="The IDs of the proposals, separated by spaces")
+]
 CorrelationId = Annotated[
     str | None,
     QueryParameter(
@@ -83,6 +87,9 @@ DoctorKey = Annotated[
 PatientOf = Annotated[
     int | None, QueryParameter(ge=0, le=2**53, description="A record ID: only items of that record's patient")
 ]
+
+
+RecordId = Annotated[int | None, QueryParameter(ge=0, le=2**53, description="Only items of this record")]
 
 
 EndsBefore = Annotated[
@@ -162,6 +169,9 @@ ROUTES: Final = (
           body=("recipient", "waiting_until", "urgent_until", "clinic")),
     route("GET /api/v1/tasks/{task:str}/letters/{recipient:str}", tasks.ShowLetter, "work"),
     route("POST /api/v1/tasks/{task:str}/confirm", tasks.ConfirmSentence, "work"),
+    route("GET /api/v1/findings", audit.ListFindings, "runs",
+          query={"kind": OneKind, "what": ShortText, "clinic": RECORD_FILTERS["clinic"], "pair": RecordId}),
+    route("POST /api/v1/findings/repair", audit.RepairFindings, "runs", body=("ids",)),
     route("GET /api/v1/accepted", tasks.ListAccepted, "work", query={"after": After}),
     route("POST /api/v1/accepted", tasks.AcceptRecords, "work", body=("pairs", "reason")),
     route("POST /api/v1/pairs/{pair:int}/reopen", tasks.ReopenRecord, "work"),
@@ -197,11 +207,14 @@ ROUTES: Final = (
     # stages, pauses, mappings
     route("GET /api/v1/stages", stages.ShowStages, "settings"),
     route("PUT /api/v1/stages/{kind:str}", stages.SetStage, "settings", body=("stage",)),
-    route("POST /api/v1/stages/{kind:str}/approve", stages.ApproveStage, "settings"),
+    route("POST /api/v1/stages/{kind:str}/approve", stages.ApproveStage, "settings",
+          query={"seen": ProposalIds}),
     route("POST /api/v1/stages/{kind:str}/cancel", stages.CancelTrial, "settings"),
+    route("POST /api/v1/stages/{kind:str}/restart", stages.RestartTrial, "settings"),
     route("POST /api/v1/pause", stages.SetPause, "settings", body=("paused", "kind", "reason", "minutes")),
     route("GET /api/v1/clinics/connections", clinics.ListClinicConnections, "settings"),
-    route("POST /api/v1/clinics/connect", clinics.ConnectClinics, "settings", body=("clinics", "kind")),
+    route("POST /api/v1/clinics/connect", clinics.ConnectClinics, "settings",
+          body=("clinics", "kind", "seen")),
     route("GET /api/v1/clinics/proposals", clinics.ListConnectionProposals, "settings"),
     route("POST /api/v1/clinics/reject", clinics.RejectConnection, "settings", body=("clinics", "kind")),
     route("POST /api/v1/clinics/disconnect", clinics.DisconnectClinics, "settings", body=("clinics", "kind")),
@@ -219,7 +232,7 @@ ROUTES: Final = (
     route("GET /api/v1/mappings", mappings.ShowTables, "mappings", query={"lang": Lang}),
     route("POST /api/v1/mappings/{kind:str}/try", mappings.TryMapping, "mappings", body=("side", "document")),
     route("GET /api/v1/mappings/changes", mappings.DiffMappings, "mappings"),
-    route("POST /api/v1/mappings/changes", mappings.ApplyMappings, "mappings", body=("kind",)),
+    route("POST /api/v1/mappings/changes", mappings.ApplyMappings, "mappings", body=("kind", "seen")),
     route("GET /api/v1/crosswalks", mappings.ListCrosswalks, "mappings"),
     route("GET /api/v1/crosswalks/{name:str}", mappings.ShowCrosswalk, "mappings"),
     route("GET /api/v1/drift", mappings.ShowDrift, "mappings"),
@@ -261,6 +274,10 @@ ROUTES: Final = (
     route("GET /api/v1/pairs/{pair:int}/reports", citizen.ListRecordReports, "work", by_user=VALUES),
     route("POST /api/v1/pairs/{pair:int}/reports", citizen.FileReport, "work", body=("text",)),
     route("POST /api/v1/reports/{id_:int}/decide", citizen.DecideReport, "work", body=("confirmed", "reply")),
+    route("POST /api/v1/links/upload", links.UploadConsents, "links", body=("name", "content")),
+    route("GET /api/v1/links/upload", links.ShowUpload, "links", query={"after": After},
+          by_user={"user": lambda user: user.name}),
+    route("POST /api/v1/links/upload/decide", links.DecideUpload, "links", body=("id", "confirmed")),
     route("POST /api/v1/links/search", links.FindLinks, "links", body=("text",)),
     route("POST /api/v1/links/{id_:int}/confirm", links.ConfirmLink, "links"),
     route("POST /api/v1/links/{id_:int}/revoke", links.RevokeLink, "links"),

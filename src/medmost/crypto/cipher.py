@@ -248,6 +248,19 @@ class Cipher:
             raise Fatal("MM-STATE-ERASED", _("the record belongs to a patient who was erased"))
         return key
 
+    def with_next_key(self, table: str, row: object, patient: bytes, blob: bytes) -> bytes:
+        """Encrypt a blob with the key that follows the patient's current one, which an erasure destroys."""
+        if self.patient_key_file is None:
+            return blob
+        keys = self._keys
+        generation = self.patient_key_file.keys.current_generation(keys.stable_index(patient)) + 1
+        key = keys.patient(self.patient_key_file.keys, patient, keys.kid, generation)
+        assert key is not None  # generations are destroyed in order
+        nonce = self.nonce(12)
+        body = self.decrypt(table, row, patient, blob)
+        aad = _associated_data(keys, keys.kid, table, row, patient)
+        return FORMAT_PATIENT_KEY + keys.kid + bytes([generation]) + nonce + key.encrypt(nonce, body, aad)
+
     def is_current(self, blob: bytes, patient: bytes | None = None) -> bool:
         """Return whether a blob is encrypted with the current keys, including the patient's key if any."""
         expected_format = (

@@ -84,6 +84,16 @@ def decide(pair: Pair, name: str, value: Any) -> None:
         pair.pending_decisions[name] = PendingDecision(value, pending_sides)
 
 
+def revert(pair: Pair, name: str, side: Side, value: Any) -> None:
+    """Return the `value` that a decision replaced to `side`, and make the field a conflict again."""
+    decide(pair, name, value)
+    pair.pending_decisions.pop(name, None)
+    if (pair.side(side).current or {}).get(name) == value:  # the decision has not been sent
+        pair.review_fields.append(name)
+    else:
+        pair.pending_decisions[name] = PendingDecision(value, [side], reopens=True)
+
+
 def accept_difference(pair: Pair, name: str) -> None:
     """Accept the current values as the baselines, so that nothing is written until either side changes."""
     for side in BOTH:

@@ -108,17 +108,24 @@ def read_table(file: Path, name_of: NameOf, needed: Sequence[str], remark: str |
     return msgspec.structs.replace(table, lines=list(table.lines))
 
 
-def stream_table(file: Path, name_of: NameOf, needed: Sequence[str], remark: str | None = None) -> Table:
+def stream_table(
+    file: Path,
+    name_of: NameOf,
+    needed: Sequence[str],
+    remark: str | None = None,
+    *,
+    content: bytes | None = None,
+) -> Table:
     """Validate the header of the table in a file, finding the columns that `name_of` recognizes in any order.
 
     Any title above the header is skipped, as are rows that start with `remark`. The rows are read when
-    `lines` is iterated, which can raise the same exceptions.
+    `lines` is iterated, which can raise the same exceptions. `content` is read instead of the file, if given.
 
     Raises:
         OSError: The file cannot be read, or it is too large.
         TableError: The file is not a table or exceeds a limit, or a column is missing or duplicated.
     """
-    open_file = _opener(file)
+    open_file = _opener(file) if content is None else partial(io.BytesIO, content)
     with open_file() as stream:
         workbook = stream.read(4).startswith(_WORKBOOKS)
     sheets = _sheets(open_file) if workbook else _readings(TextTable(open_file))

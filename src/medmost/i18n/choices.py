@@ -19,17 +19,35 @@ PAIR_STATE_LABELS: Final = Choices(
         "refused": Label("rejected by the system"),
         "foreign": Label("not in the source system"),
         "no_consent": Label("no consent"),
+        "finding": Label("not in sync"),
         "gap": Label("with a gap"),
         "withheld": Label("withheld"),
         "restricted": Label("withheld from the patient"),
         "recalled": Label("canceled before it was sent"),
         "not_connected": Label("clinic not connected"),
+        "discarded": Label("delivery discarded"),
         "closed": Label("closed"),
         "insurance": Label("FERZL differs"),
         "outdated": Label("outdated copies on display"),
     }
 )
 """The states of a pair, the reasons for `withheld`, and the other filters of the review list."""
+
+FINDINGS: Final = {
+    "differing": Label("differing"),
+    "document_lost": Label("document not found in REMD"),
+    "duplicate": Label("possible duplicates"),
+    "invalid": Label("invalid data"),
+    "missing_at_emias": Label("missing in EMIAS"),
+    "missing_at_gosuslugi": Label("missing in Gosuslugi"),
+    "neither_changed": Label("differ without any change"),
+    "outdated_copy": Label("outdated copy on display"),
+    "misplaced_copy": Label("copy that the citizen must not see"),
+    "slot_leaked": Label("reserved without a visit"),
+    "orphan": Label("refer to a missing record"),
+}
+"""The types of an audit's findings."""
+FINDING_LABELS: Final = Choices(FINDINGS)
 
 CONFLICT_STATE_LABELS: Final = Choices(
     {

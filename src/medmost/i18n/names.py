@@ -31,6 +31,11 @@ def system_name(system: str, lang: Lang) -> str:
     return SYSTEM_NAMES.get(system, verbatim(system)).text(lang)
 
 
+def system_label(system: str) -> Message:
+    """Return `system_name` in both languages."""
+    return Message(system_name(system, "ru"), system_name(system, "en"))
+
+
 def kind_label(kind: str, titles: Titles = MappingProxyType({})) -> Message:
     """Return the plural title of a built-in kind, or a custom kind's title from `titles`."""
     return _KINDS.get(kind) or titles.get(kind) or verbatim(kind)

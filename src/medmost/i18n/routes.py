@@ -47,7 +47,7 @@ _TEXTS: Final[dict[str, tuple[Message, Message]]] = {
         _("Run medmost check, and contact the service's support. Synchronization continues."),
     ),
     RouteName.SIGN_IN: (
-        _("Citizens' sign-ins"),
+        _("Citizens' sign-ins and links"),
         _("Run medmost check, and search the log for “citizen request failed”."),
     ),
     RouteName.JOBS: (

@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from typing import Annotated, Any, ClassVar, Generic, TypedDict, TypeVar, get_args
+from collections.abc import Callable, Sequence
+from functools import cached_property
+from typing import Annotated, Any, ClassVar, Final, Generic, TypedDict, TypeVar, get_args
 
 import msgspec
 
 from medmost.domain.errors import Fatal
 from medmost.files.output import OutputFile
+from medmost.operations.effects import ASK, Effect, combined
 from medmost.operations.rights import Right
 from medmost.translation import gettext as _
 
@@ -26,6 +28,10 @@ SideName = Annotated[str, msgspec.Meta(pattern="^(gosuslugi|emias)$")]
 
 LocalizedText = dict[str, str]
 """A text in both languages, keyed by `ru` and `en`."""
+
+
+PREVIEW: Final = "preview_effect"
+"""The argument on the control socket that asks for an operation's effect instead of running it."""
 
 
 def operation(name: str, right: Right) -> Callable[[type[R]], type[R]]:
@@ -78,17 +84,48 @@ class Request(msgspec.Struct, Generic[ResponseT], forbid_unknown_fields=True):
         return 0
 
 
-class WriteOperation(Request[ResponseT], kw_only=True):
-    """A request that changes state. The entry point that receives the request sets both attributes.
+class WriteOperation(Request[ResponseT], kw_only=True, dict=True):
+    """A request that changes state. The entry point that receives the request sets its attributes.
 
     Attributes:
         actor: The user who sent the request, as recorded in the journal.
         from_cli: True for a CLI command, whose user has direct access to the database. A request from the
             console may require approval by a second user.
+        seen: The digests of the effects that the user saw, separated by spaces. None accepts any effect.
     """
 
     actor: str = "operator"
     from_cli: bool = msgspec.field(default=True, name="alone")
+    seen: str | None = None
+
+    @cached_property
+    def applied(self) -> list[Effect]:
+        """The effects that the handler has confirmed."""
+        return []
+
+    def confirm(self, effect: Effect) -> bool:
+        """Check the effect against `seen`, record it as applied, and return whether there is anything to do.
+
+        Call this in the write transaction, before the first write.
+
+        Raises:
+            Unconfirmed: The user has not seen or not confirmed this effect.
+        """
+        effect.check(self.seen)
+        self.applied.append(effect)
+        return not effect.is_empty
+
+    def confirm_all(self, parts: Sequence[Effect]) -> None:
+        """Like `confirm` for the combined effect, but `seen` may list the digest of each part instead."""
+        whole = combined(parts)
+        seen = self.seen
+        if seen is not None:
+            listed = seen.split()
+            missing = [part.digest for part in parts if not part.is_empty and part.digest not in listed]
+            if all(ASK + digest in listed for digest in missing):
+                seen += f" {ASK if missing else ''}{whole.digest}"
+        whole.check(seen)
+        self.applied.append(whole)
 
 
 def decode(request: type[R], args: dict[str, Any]) -> R:

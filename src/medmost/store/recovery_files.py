@@ -15,6 +15,7 @@ from typing import Final, NamedTuple, TypeVar
 
 import msgspec
 
+from medmost.domain.record import ErasedCopy
 from medmost.files.access import inherit_owner
 from medmost.files.identity import file_id
 from medmost.store import rollback, settings
@@ -55,6 +56,7 @@ class ErasureEntry(msgspec.Struct, frozen=True, tag="erasure"):
     actor: str
     marks: list[str]
     consent_marks: tuple[str, ...] = ()
+    wrong_copies: tuple[ErasedCopy, ...] = ()
 
 
 class DisputeEntry(msgspec.Struct, frozen=True, tag="dispute"):

@@ -112,6 +112,7 @@ SIMPLE: Final = (
         "judged_values", "comparison", "body IS NOT NULL AND judged_at < ?", "judged", emptied="body"
     ),
     RetentionCategory("webhook_ids", "inbox", "at < ?", days=31),
+    RetentionCategory("link_attempts", "link_attempt", "expires_at < ?"),
     RetentionCategory(
         "registered_documents", "document", "state = 'registered' AND changed_at < ?", "documents"
     ),

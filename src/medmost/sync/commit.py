@@ -18,6 +18,7 @@ from medmost.sync.identity.policy_matching import match_policies
 from medmost.sync.pairs import lost_reports
 from medmost.sync.pairs.authorization import Access, authorize
 from medmost.sync.pairs.context import Context
+from medmost.sync.pairs.erased_pairs import is_erased
 from medmost.sync.pairs.kept_copies import keeps_signature
 from medmost.sync.pairs.owners import related_numbers
 from medmost.sync.pairs.policy_changes import expedite_checks
@@ -114,6 +115,7 @@ def _review_identities(
     work: UnitOfWork, rows: list[PairRow], changes: Changes, new_numbers: set[bytes]
 ) -> None:
     """Record who holds each number, and review the affected links and records."""
+    new_numbers = {number for number in new_numbers if not is_erased(work, number)}
     erased.restore_history(work, new_numbers)
     history.record_changes(work, changes, new_numbers)
     numbers = related_numbers(work, {row.patient_index for row in rows if row.patient_index})

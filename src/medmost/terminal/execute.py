@@ -18,35 +18,43 @@ import typer
 from medmost.domain.errors import Fatal, MedmostError
 from medmost.operations.progress import Progress
 from medmost.terminal.config import load_command_config, print_restart_warning
-from medmost.terminal.output import as_json, err, localized, print_error
+from medmost.terminal.output import as_json, err, lang, localized, print_error
 from medmost.terminal.progress import STEP_TITLES, show_progress
 from medmost.terminal.responses import T, typed
 from medmost.translation import gettext as _
 
 if TYPE_CHECKING:
     from medmost.config import Config
-    from medmost.operations.base import Request
+    from medmost.operations.base import Request, WriteOperation
 
 PREPARES_CHANNELS = ("stage.show", "stage.set", "channel.forget", "dictionaries.load")
 """Operations that are allowed while a kind's records are still paired through its previous channel."""
 
 
 def perform(
-    folder: Path | None, request: Request[Any], *, on_connect: Callable[[], None] | None = None
+    folder: Path | None,
+    request: Request[Any],
+    *,
+    on_connect: Callable[[], None] | None = None,
+    preview: bool = False,
 ) -> tuple[int, Any]:
     """Execute an operation and return its exit code and JSON-compatible result.
 
     On error, exit with status 2 for invalid usage or configuration and 1 for other failures. `on_connect` is
-    called before the operation is sent to a running service.
+    called before the operation is sent to a running service. With `preview`, the result is the effect.
     """
     import msgspec
 
-    from medmost.operations.base import WriteOperation
+    from medmost.operations.base import PREVIEW, WriteOperation
     from medmost.terminal.control_client import send_to_server
 
     if isinstance(request, WriteOperation):
         request.actor = actor()
     args = msgspec.to_builtins(request)
+    if args.get("seen", "") is None:
+        del args["seen"]  # during an upgrade, the running service may not know the argument
+    if preview:
+        args[PREVIEW] = True
     changed: list[str] = []
     try:
         config = load_command_config(folder)
@@ -84,6 +92,35 @@ def fetch(folder: Path | None, request: Request[T]) -> T:
     except msgspec.ValidationError as error:
         message = _("the running service belongs to another release; restart it")
         raise exit_for_error(Fatal("MM-CLI-OPERATION", message)) from error
+
+
+def is_interactive(json: bool) -> bool:
+    """Return whether a user, and not a script, runs the command."""
+    return not json and sys.stdin.isatty() and sys.stdout.isatty()
+
+
+def ask_in_terminal(
+    folder: Path | None, request: WriteOperation[Any], json: bool, *, always: bool = False
+) -> None:
+    """Print an operation's effect, ask for a confirmation, and bind the request to that effect.
+
+    A script is not asked. Unless `always` is set, as for an approval, only an effect with a warning asks.
+    """
+    import msgspec
+
+    from medmost.i18n.effects import effect_warnings
+    from medmost.operations.effects import Effect
+
+    if not is_interactive(json):
+        return
+    effect = msgspec.convert(perform(folder, request, preview=True)[1], Effect)
+    if not effect.is_empty and (always or effect.asks):
+        for sentence in filter(None, (localized(effect.summary), *effect_warnings(effect, lang()))):
+            typer.echo(sentence)
+        if not typer.confirm(localized(_("Continue?"))):
+            raise typer.Exit(1)
+    if request.seen is None:
+        request.seen = effect.digest
 
 
 def run_and_print(

@@ -23,6 +23,12 @@ KindArgument = Annotated[str, typer.Argument(help="data type, such as policy")]
 Clinic = Annotated[str | None, typer.Option("--clinic", help="only the clinic with this OID")]
 Older = Annotated[float | None, typer.Option("--older", min=0, help="only items older than this many hours")]
 Values = Annotated[bool, typer.Option("--values", help="show values (personal data!)")]
+Proposals = Annotated[
+    list[str] | None,
+    typer.Option(
+        "--proposal", metavar="ID", help="approve only if the proposal has this ID; repeat for several"
+    ),
+]
 _DATE_FORMATS = ["%Y-%m-%d", "%d.%m.%Y"]
 Since = Annotated[
     datetime | None,

@@ -2,9 +2,15 @@
 
 from __future__ import annotations
 
-from typing import Final
+import re
+from typing import Any, Final, Literal, cast
 
+from medmost.i18n.effects import describe_damage
 from medmost.i18n.labels import Choices, Label
+from medmost.i18n.names import Lang, Titles, kind_label
+from medmost.operations.base import WriteOperation
+from medmost.operations.effects import Damage, total_damage
+from medmost.translation import verbatim
 
 CONFIRMATION_LABELS: Final = Choices(
     {
@@ -13,7 +19,7 @@ CONFIRMATION_LABELS: Final = Choices(
         "alike": Label("Applied to all similar conflicts."),
         "another": Label("Saved: this is another person, so the link does not apply."),
         "brake": Label("Synchronization resumed."),
-        "brake_partly": Label("The selected changes are being sent. The rest are still waiting."),
+        "brake_partly": Label("These changes are being sent. The rest are still held."),
         "brake_proposed": Label("Nothing has been sent yet. A shift lead must approve the deletions."),
         "bulk_done": Label("The bulk action is done."),
         "bulk_none": Label("Nothing is selected."),
@@ -34,12 +40,14 @@ CONFIRMATION_LABELS: Final = Choices(
         "followed": Label("The link now also applies to this policy."),
         "held_again": Label("The cause is still there: the record is held again."),
         "hurried": Label("Polling started."),
+        "judged": Label("The verdict is saved. You can change it under Reviewed."),
         "letter_written": Label("Send this letter. Its records now wait for a reply."),
         "limits": Label("The new limits are in effect."),
         "link_confirmed": Label("The check was recorded."),
         "linked": Label("The policy is linked, and its records are being sent."),
         "mapping": Label("The mapping is approved."),
         "mapping_rejected": Label("Rejected. The previous mapping remains in effect."),
+        "nothing": Label("Nothing changed."),
         "noticed": Label("The notification settings are saved."),
         "passkey": Label("The passkey is added."),
         "passkey_removed": Label("The passkey is removed."),
@@ -52,9 +60,14 @@ CONFIRMATION_LABELS: Final = Choices(
         "released": Label("Checked. The record is released."),
         "sentence_confirmed": Label("Confirmed. The copies are being withdrawn."),
         "reopened": Label("The record is back in its task."),
+        "repair_partly": Label(
+            "Not everything was repaired. See the records and their tasks for the reasons."
+        ),
+        "repair_queued": Label("The repair is queued, but has not been written yet."),
+        "repaired": Label("Repaired."),
         "report_decided": Label("The decision was saved. The citizen will see it on their page."),
         "resolved": Label("Conflict resolved."),
-        "restored": Label("The previous value is being restored in both systems."),
+        "restored": Label("The previous value is being restored."),
         "resumed": Label("Sending resumed."),
         "retried": Label("Being sent again."),
         "revoked": Label(
@@ -65,6 +78,7 @@ CONFIRMATION_LABELS: Final = Choices(
         "sessions": Label("The other sessions have ended."),
         "signed": Label("The result is signed off."),
         "stage": Label("The stage is changed."),
+        "trial_restarted": Label("The trial is restarted."),
         "undone": Label("Undone. Nothing was sent."),
         "user_prepared": Label(
             "No user has signed in under this name yet. The clinic will apply at the first OpenID sign-in."
@@ -72,3 +86,29 @@ CONFIRMATION_LABELS: Final = Choices(
         "user": Label("The user is saved."),
     }
 )
+_WARNINGS: Final = frozenset(
+    {"bulk_none", "bulk_partly", "code_none", "held_again", "nothing", "repair_partly"}
+)
+_DAMAGE: Final = re.compile(r"~(delete|overwrite)\.(gosuslugi|emias)\.(\w+)\.([0-9]{1,12})")
+
+
+def said(operation: WriteOperation[Any], wording: str) -> str:
+    """Return the `said` parameter for an operation that has run. It reports the effect that was applied."""
+    if operation.applied and all(effect.is_empty for effect in operation.applied):
+        return "nothing"
+    damage = total_damage(part for effect in operation.applied for part in effect.damage)
+    return wording + "".join(f"~{part.does}.{part.system}.{part.kind}.{part.count}" for part in damage)
+
+
+def describe_confirmation(parameter: str, lang: Lang, titles: Titles) -> tuple[str, bool]:
+    """Return the text that a `said` parameter selects, and whether it is a warning."""
+    wording = parameter.partition("~")[0]
+    if wording not in CONFIRMATION_LABELS[lang]:
+        return "", False
+    damage = [
+        Damage(cast(Literal["delete", "overwrite"], does), system, kind, int(count))
+        for does, system, kind, count in _DAMAGE.findall(parameter)
+        if kind_label(kind, titles) != verbatim(kind)  # a link must not put its own words on the page
+    ]
+    sentences = [CONFIRMATION_LABELS[lang][wording], *describe_damage(damage, lang, titles, is_done=True)]
+    return " ".join(sentences), wording in _WARNINGS

@@ -5,13 +5,14 @@ from __future__ import annotations
 import inspect
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Protocol, TypeVar
+from typing import TYPE_CHECKING, Any, Protocol, TypeVar
 
 from medmost.domain.kinds import Kind
 from medmost.domain.record import Side
 from medmost.i18n.names import Titles
-from medmost.operations.base import Attention, Request, ResponseT
+from medmost.operations.base import Attention, Request, ResponseT, WriteOperation
 from medmost.operations.conditions import Conditions
+from medmost.operations.effects import Effect
 from medmost.operations.results import Coverage
 from medmost.systems.soap.envelope import IncomingCall, SoapResponse
 from medmost.web.proxies import LOOPBACK
@@ -38,6 +39,10 @@ async def _no_conditions() -> Conditions:
     return Conditions()
 
 
+async def _no_effects(requests: Sequence[WriteOperation[Any]]) -> list[Effect | None]:
+    return [Effect() for __ in requests]
+
+
 async def _all_connected() -> DisconnectedClinics | None:
     return None
 
@@ -58,6 +63,7 @@ class ConsolePorts:
         disconnected: Returns the totals for the clinics that are not connected, if there are any.
         auth: The authentication service.
         run: Executes an operation and returns its result. Pages use the same operations as commands.
+        effects: Returns what each operation would do now, or None if it would be refused.
         support: Support information displayed to users.
         linking: The service behind the citizen's page. If None, the page explains other ways to link.
         provider: The organization's OpenID provider, if one is configured.
@@ -74,6 +80,7 @@ class ConsolePorts:
     attention: Callable[[], list[Attention] | Awaitable[list[Attention]]]
     auth: Auth
     run: OperationRunner
+    effects: Callable[[Sequence[WriteOperation[Any]]], Awaitable[list[Effect | None]]] = _no_effects
     conditions: Callable[[], Awaitable[Conditions]] = _no_conditions
     coverage: Callable[[], Coverage | Awaitable[Coverage]] = Coverage
     disconnected: Callable[[], Awaitable[DisconnectedClinics | None]] = _all_connected
@@ -84,6 +91,10 @@ class ConsolePorts:
     trusted_proxies: Sequence[str] = LOOPBACK
     titles: Titles = field(default_factory=dict)
     kinds: Mapping[str, Kind] = field(default_factory=dict)
+
+    async def effect(self, request: WriteOperation[Any]) -> Effect | None:
+        """Return what one operation would do now, or None if it would be refused."""
+        return (await self.effects([request]))[0]
 
 
 async def maybe_await(result: T | Awaitable[T]) -> T:

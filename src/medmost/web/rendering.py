@@ -18,6 +18,7 @@ from medmost.domain.kinds import Kind
 from medmost.domain.values.pair_ids import format_pair_id
 from medmost.i18n import choices
 from medmost.i18n.choices import HOLD_LABELS
+from medmost.i18n.effects import effect_warnings
 from medmost.i18n.field_errors import describe_valid_values, invalid_reason, invalid_value
 from medmost.i18n.formatting import (
     advice_for_console,
@@ -26,6 +27,7 @@ from medmost.i18n.formatting import (
     describe_safety_stop,
     format_key,
     format_number,
+    format_value,
     pause_note,
     short_duration,
     step_name,
@@ -36,10 +38,12 @@ from medmost.i18n.journal_entries import action_name, actor_name, format_entry
 from medmost.i18n.labels import Choices, Label, translate_label
 from medmost.i18n.names import Lang, Titles, duration, kind_name, system_name
 from medmost.operations.conditions import Conditions
+from medmost.operations.effects import ASK, Unconfirmed
 from medmost.translation import Domain, Message
 from medmost.web.banners import banners
-from medmost.web.confirmations import CONFIRMATION_LABELS
+from medmost.web.confirmations import describe_confirmation
 from medmost.web.filters import filter_query, list_address, task_address
+from medmost.web.forms import originating_page, submitted_fields, typed_value
 from medmost.web.guards import WebRequest, optional_user, page_language
 from medmost.web.menu import may_open, menu, split_menu
 from medmost.web.responses import status_of
@@ -60,9 +64,9 @@ _SHARED_LABELS: Final = {
     "insurance_labels": choices.INSURANCE_LABELS,
     "role_labels": choices.ROLE_LABELS,
     "event_labels": choices.EVENT_LABELS,
+    "finding_labels": choices.FINDING_LABELS,
     "advice_labels": choices.ADVICE_LABELS,
     "lookalike_labels": choices.LOOKALIKE_LABELS,
-    "confirmation_labels": CONFIRMATION_LABELS,
 }
 """The labels that every template can use. A view passes the labels of its own feature."""
 
@@ -112,6 +116,7 @@ def _environment(titles: tuple[tuple[str, Message], ...] = ()) -> jinja2.Environ
         format_key,
         format_number,
         format_pair_id,
+        format_value,
         choices.stage_name,
         pause_note,
         step_name,
@@ -126,6 +131,9 @@ def _environment(titles: tuple[tuple[str, Message], ...] = ()) -> jinja2.Environ
     environment.globals.update({helper.__name__: helper for helper in helpers})
     environment.globals["at"] = _local_time
     environment.globals["kind_name"] = partial(kind_name, titles=dict(titles))
+    environment.globals["effect_warnings"] = partial(effect_warnings, titles=dict(titles))
+    environment.globals["describe_confirmation"] = partial(describe_confirmation, titles=dict(titles))
+    environment.globals["ASK"] = ASK
     return environment
 
 
@@ -163,6 +171,7 @@ def render_template(
         "me": None,
         "has_passkeys": False,
         "banners": [],
+        "typed_value": lambda *__: "",
         **gettext_functions(Label.domain, lang),
         **_SHARED_LABELS,
         **values,
@@ -194,6 +203,8 @@ def render_screen(
     the response status. If there is no error, the page displays the confirmation that the `said` query
     parameter selects.
     """
+    if isinstance(error, Unconfirmed) and error.code == "MM-ACTION-CONFIRM":
+        return render_unconfirmed(request, error)
     if isinstance(error, MedmostError):
         status_code = status_of(error)
     lang = page_language(request)
@@ -212,7 +223,21 @@ def render_screen(
         "openid": request.app.state.get("openid", False),
         "has_passkeys": request.app.state.get("has_passkeys", False),
         "field_name": partial(field_name, kinds, lang),
+        "typed_value": partial(typed_value, request),
     }
     return page(
         template, lang, status_code=status_code, me=user, menu=own_pages, kind_titles=kind_titles, **values
+    )
+
+
+def render_unconfirmed(request: WebRequest, refusal: Unconfirmed) -> Response[str]:
+    """Render an action's current effect, with a form that submits the user's input again."""
+    return render_screen(
+        request,
+        "unconfirmed.html",
+        error=None if refusal.code == "MM-ACTION-CONFIRM" else refusal,
+        effect=refusal.effect,
+        action=request.url.path + (f"?{request.url.query}" if request.url.query else ""),
+        submitted=submitted_fields(request),
+        back_url=originating_page(request),
     )

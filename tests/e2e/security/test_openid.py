@@ -66,6 +66,26 @@ async def openid_sign_in(
         return response.status, response.url.path
 
 
+@pytest.mark.parametrize("sub", ["17", "19"], ids=["signed in", "rejected"])
+async def test_sign_out_makes_the_provider_ask_again(env: ConsoleEnv, sub: str) -> None:
+    async def prompts() -> bool:
+        async with client.get("/sign-in/openid", allow_redirects=False) as response:
+            return "prompt=login" in response.headers["location"]
+
+    async with browser(env) as client:
+        assert not await prompts()
+        status, _ = await openid_sign_in(client, sub)
+        if status == 200:
+            csrf = (await (await client.get("/sign-in/session")).json())["csrf"]
+            response = await client.post("/sign-out", data={"_csrf": csrf})
+        else:
+            assert "/sign-in/openid/leave" in await (await client.get("/sign-in/openid/return")).text()
+            response = await client.get("/sign-in/openid/leave")
+        assert "закройте все окна браузера" in await response.text()
+        assert (await client.get("/api/v1/users")).status == 401
+        assert await prompts()
+
+
 async def test_provider_user_gets_mapped_role(env: ConsoleEnv) -> None:
     async with browser(env) as client:
         assert await openid_sign_in(client, "17") == (200, "/stages")
@@ -133,7 +153,8 @@ async def test_reauthentication_requires_same_user(env: ConsoleEnv) -> None:
 async def test_provider_tokens_are_not_sent_to_browser(env: ConsoleEnv) -> None:
     async with browser(env) as client:
         assert (await openid_sign_in(client, "17"))[0] == 200
-        assert {cookie.key for cookie in client.cookie_jar if cookie.value} == {"medmost"}
+        cookies = {cookie.key: cookie.value for cookie in client.cookie_jar if cookie.value}
+        assert (cookies.pop("medmost_provider"), cookies.keys()) == ("1", {"medmost"})
         assert not [cookie for cookie in client.cookie_jar if cookie.value.startswith("ey")], (
             "a cookie contains a JWT"
         )

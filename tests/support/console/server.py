@@ -33,6 +33,7 @@ from medmost.config.settings import (
 from medmost.console.app import make_console
 from medmost.dispatch import operate
 from medmost.domain.record import Side
+from medmost.features.citizens.citizen.sessions import CitizenSession
 from medmost.features.daily_work.notifications.forwarding import create_notifier
 from medmost.features.federal.documents.cda.editions import load_editions
 from medmost.features.federal.documents.dictionaries.loader import DictionaryCache, InPersonCodes
@@ -48,6 +49,7 @@ from medmost.systems.settings import EmiasSettings, GosuslugiSettings
 from support.console.shared_routes import share_routes
 from support.console.users import add_accounts, csrf, sign_in
 from support.memory.app import MASTER_KEY, MemoryEnv, SkippingClock, memory_env
+from support.memory.citizen import citizen_pages
 from support.memory.systems import MemorySystem
 
 share_routes()
@@ -144,6 +146,14 @@ class ConsoleEnv:
             assert await sign_in(session, role) == 303
             yield Client(session, await csrf(session))
 
+    @asynccontextmanager
+    async def citizen(self, signed_in: CitizenSession) -> AsyncIterator[Client]:
+        """Yield a client with a session from `session_of`. This needs `console_env(citizens=True)`."""
+        signed_in.started_at = signed_in.last_seen_at = self.app.context.clock.now()
+        cookies = {"medmost_link": self.console.state.ports.linking._sessions._put(signed_in)}
+        async with aiohttp.ClientSession(self.url, cookies=cookies) as session:
+            yield Client(session, "")
+
 
 @dataclass
 class Client:
@@ -175,6 +185,7 @@ async def console_env(
     systems: dict[Side, MemorySystem] | None = None,
     database: Database | None = None,
     clock: StoreClock | None = None,
+    citizens: bool = False,
     **settings: Any,
 ) -> AsyncIterator[ConsoleEnv]:
     """Start a console server and yield its environment.
@@ -188,6 +199,7 @@ async def console_env(
         systems: The systems of a previous `console_env`, to simulate a restart.
         database: An open database to use instead of a file.
         clock: The clock of the engine and both systems. By default, it shows the real time.
+        citizens: Whether to serve the pages under `/link`.
         settings: Configuration sections to override.
     """
     async with memory_env(folder, systems=systems, database=database, clock=clock or SkippingClock()) as env:
@@ -208,7 +220,7 @@ async def console_env(
 
         stop = asyncio.Event()
         bound = asyncio.get_running_loop().create_future()
-        console_app = make_console(console_ports(app))
+        console_app = make_console(console_ports(app, citizen_pages(env) if citizens else None))
         server_task = asyncio.create_task(serve(console_app, "127.0.0.1", port, stop, bound=bound.set_result))
         await bound
         try:

@@ -67,12 +67,14 @@ class Browser:
 
     async def give_consent(self, at: int = 0, **changed: str) -> PageResponse:
         consent_page = await self.get("/link/consent", at=str(at))
-        form = {name: consent_page.input_values(name)[-1] for name in ("mark", "at", "read", "sha256")}
+        form = {name: consent_page.input_values(name)[-1] for name in ("mark", "policy", "read", "sha256")}
         return await self.post("/link/consent", **(form | {"agreed": "yes"} | changed))
 
     async def withdraw_consent(self, at: int = 0) -> PageResponse:
-        (link_token, *_) = (await self.get("/link")).input_values("mark")
-        return await self.post("/link/withdraw", mark=link_token, at=str(at))
+        home = await self.get("/link")
+        card = home.text.split('<article class="card" data-state=')[1 + at]
+        (policy,) = re.findall(r'name="policy" value="([^"]*)"', card)
+        return await self.post("/link/withdraw", mark=home.input_values("mark")[0], policy=policy)
 
 
 @asynccontextmanager

@@ -14,9 +14,9 @@ from medmost.features.citizens.links.schemas import ConfirmLink
 from medmost.features.citizens.links.service import confirm_link
 from medmost.features.records.pairs.release_service import release_pair
 from medmost.features.records.pairs.schemas import ReleasePair
-from medmost.store import erasure
 from medmost.store.controls import stages
 from medmost.store.records import links, pairs
+from medmost.sync.engine.erasure import erase
 from medmost.systems.gosuslugi.policy_holders import EsiaPolicyHolder, Policy
 from support.memory.app import ManualClock, MemoryEnv, mappings
 from support.memory.patients import document, records, result, results
@@ -162,8 +162,9 @@ class Clinic:
         cipher = self.env.context.cipher
         now = self.clock.now()
         patient = links.patient_index(cipher, number)
+        context = self.env.context
         await self.env.database.write(
-            lambda tx: erasure.erase(tx, cipher, [patient], name="1", at=now, by="officer")
+            lambda tx: erase(tx, context, [patient], name=str(now), at=now, by="officer")
         )
 
     async def confirm(self) -> None:

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -85,10 +86,24 @@ class Clerks:
 
     async def stage(self, kind: str, stage: str, actor: str = "anna") -> dict[str, Any]:
         env = self.env
-        return await env.database.write(
-            lambda tx: transitions.request_change(
+        return await self.apply(
+            lambda tx: transitions.plan_change(
                 tx, env.context, self.settings, kind=kind, stage_name=stage, actor=actor
-            )
+            ),
+            actor,
+        )
+
+    async def restart(self, kind: str) -> dict[str, Any]:
+        return await self.apply(lambda tx: transitions.plan_restart(tx, kind), "anna")
+
+    async def approve(self, kind: str, actor: str) -> dict[str, Any]:
+        plan = partial(transitions.plan_approval, context=self.env.context, gate=self.settings)
+        return await self.apply(partial(plan, kind=kind, actor=actor), actor)
+
+    async def apply(self, plan: Callable[..., transitions.StageChange], actor: str) -> dict[str, Any]:
+        env = self.env
+        return await env.database.write(
+            lambda tx: transitions.apply(tx, env.context, self.settings, plan(tx), actor)
         )
 
     async def gate(self, kind: str) -> ShownGate:

@@ -38,10 +38,15 @@ async def stored_marks(env: MemoryEnv) -> set[str]:
 
 async def marks_by_table(env: MemoryEnv) -> dict[str, set[str]]:
     found: dict[str, set[str]] = {}
-    for table, text in await env.database.read(lambda tx: list(_columns(tx, env.context.cipher))):
+    for table, text in await stored_texts(env):
         if marks := _MARK.findall(text):
             found.setdefault(table, set()).update(marks)
     return found
+
+
+async def stored_texts(env: MemoryEnv) -> list[tuple[str, str]]:
+    """Return each table's name with the text of each of its rows and decrypted bodies."""
+    return await env.database.read(lambda tx: list(_columns(tx, env.context.cipher)))
 
 
 def plain_rows(tx: Transaction) -> dict[str, list[Any]]:
@@ -65,7 +70,8 @@ def _columns(tx: Transaction, cipher: Cipher) -> Iterator[tuple[str, str]]:
                     plain = cipher.decrypt(label, spec.row(cipher, names), patient, body)
                     if spec.table == "pair":
                         plain = compression.expand(tx, cipher, plain)
-                    yield spec.table, str(zlib.decompress(plain) if spec.table == "document" else plain)
+                    plain = zlib.decompress(plain) if spec.table == "document" else plain
+                    yield spec.table, plain.decode(errors="replace")
 
 
 def _select(tx: Transaction, columns: str, source: str) -> list[Any]:

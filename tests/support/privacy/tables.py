@@ -14,11 +14,14 @@ END_WITH_ERASURE = """
     alias assignment citizen_report conflict delivery document former_key former_patient known_snils link
     missing_value number_assignment number_history offer pair pair_cause pair_day pair_recheck pair_suspicion
     person_policy policy_check record_clinic record_gap result_reread task_note_item task_note_patient
-    result_sentence task_owner task_wait upcoming_appointment
+    audit_finding result_sentence task_owner task_wait upcoming_appointment
 """.split()
-"""An erasure deletes the rows that refer to the patient, or to one of the patient's pairs or links."""
+"""An erasure deletes the rows that refer to the patient, or to one of the patient's pairs or links.
 
-END_WITH_RETENTION = "booking inbox task_note".split()
+An upcoming visit has a pair without values until its day ends, and a wrong copy until it is removed.
+"""
+
+END_WITH_RETENTION = "booking inbox link_attempt task_note".split()
 """No row about a patient remains after the longest retention period."""
 
 STAY_WITHOUT_VALUES = {
@@ -26,7 +29,7 @@ STAY_WITHOUT_VALUES = {
     "comparison": "the values end with the consent, and the verdict counts toward the trial",
     "consent_mark": "keyed hashes of ended consents",
     "dialogue": "a pair ID, until a later session of the hub finds it expired",
-    "erased_mark": "keyed hashes that keep an erased patient out",
+    "erased_mark": "keyed hashes that keep an erased patient out, and that block reported records",
     "erased_record": "encrypted IDs, with which a new link reads the records again",
     "erasure": "the certificate's number",
     "journal": "pair IDs and codes; each writer's last entry stays",

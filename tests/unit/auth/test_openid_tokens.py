@@ -6,6 +6,7 @@ Each test changes one aspect of a fake provider's responses.
 from __future__ import annotations
 
 import json
+import re
 from base64 import urlsafe_b64encode
 from collections.abc import AsyncIterator
 from typing import Any
@@ -176,6 +177,37 @@ async def test_invalid_token_is_rejected(
     fake_provider.key = key
     with pytest.raises(MedmostError, match="MM-OPENID-TOKEN"):
         await make_provider(fake_provider).fetch_user(ATTEMPT, "code")
+
+
+@pytest.mark.parametrize(
+    ("rejection", "cause"),
+    [
+        ((502, "<h1>Bad Gateway</h1>"), "HTTP 502"),
+        ((400, '{"error": "invalid_grant"}'), "invalid_grant"),
+        ((400, '{"error": "Иванова"}'), "HTTP 400"),
+    ],
+)
+async def test_failed_exchange_names_the_status_or_code(
+    fake_provider: FakeProvider, rejection, cause
+) -> None:
+    fake_provider.rejection = rejection
+    with pytest.raises(MedmostError) as caught:
+        await make_provider(fake_provider).fetch_user(ATTEMPT, "code")
+    assert cause in getattr(caught.value, "reason", caught.value.en)
+
+
+@pytest.mark.parametrize(
+    ("endpoint", "parameter"), [("", "prompt=login"), ("https://sso.example/out", "max_age=90")]
+)
+async def test_sign_in_after_a_logout_rejects_the_old_session(
+    fake_provider: FakeProvider, endpoint, parameter
+):
+    fake_provider.extra_metadata["end_session_endpoint"] = endpoint
+    provider = make_provider(fake_provider)
+    assert await provider.logout() == (endpoint and f"{endpoint}?client_id=medmost", NOW)
+    for logged_out_at, expected in ((None, []), (NOW - 90, [parameter])):
+        _, url = await provider.start_login("/", logged_out_at=logged_out_at)
+        assert re.findall(r"(?:prompt|max_age)=\w+", url) == expected
 
 
 async def test_discovery_issuer_mismatch_is_rejected(fake_provider: FakeProvider) -> None:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import AsyncIterator
 from pathlib import Path
 
+import lxml.html
 import pytest
 
 from support.console.server import Client, ConsoleEnv, console_env
@@ -74,13 +75,17 @@ async def test_only_allowed_stages_are_offered(env: ConsoleEnv) -> None:
     # A trial that starts at `full` can return there by its cancellation.
     await env.operate("stage.set", kind="policy", stage="observe", actor="anna")
     await env.operate("stage.set", kind="policy", stage="double-entry", actor="anna")
-    _, stages = await env.operate("stage.show", possible=True)
-    assert "full" in stages["organization"]["possible"]
-    assert "shadow" not in stages["policy"]["possible"], (
-        "a kind that is entered in both systems uses double entry instead of shadow"
-    )
-    assert "full" not in stages["policy"]["possible"], "a kind on trial must meet its promotion criteria"
     async with env.browser("senior") as client:
+        page = lxml.html.fromstring((await client.request("GET", "/stages"))[1].decode())
+        offered = {
+            row.get("data-stage"): row.xpath(".//select[@name='stage']//@value")
+            for row in page.xpath("//tr[@data-stage]")
+        }
+        assert "full" in offered["organization"]
+        assert "shadow" not in offered["policy"], (
+            "a kind that is entered in both systems uses double entry instead of shadow"
+        )
+        assert "full" not in offered["policy"], "a kind on trial must meet its promotion criteria"
         form = {"_csrf": client.csrf_token, "stage": "full"}
         async with client.session.post(
             "/stages/policy", data=form, headers={"Accept": "text/html"}

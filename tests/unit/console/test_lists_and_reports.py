@@ -84,6 +84,8 @@ async def test_release_is_offered_only_for_a_held_field(env: ConsoleEnv) -> None
     assert ("Показать записи" in new_code, "Снять задержку" in new_code) == (True, False)
     await env.backend.database.write(lambda tx: tx.execute("UPDATE drift SET risk = 'breaking'"))
     assert "Снять задержку" in (await pages(env, "senior", "/drift"))[0]
+    assert "в том числе пустые, заменят значения" in (await pages(env, "admin", "/drift"))[0]
+    await env.backend.database.write(lambda tx: tx.execute("UPDATE drift SET kind = 'result'"))
     assert "будут опубликованы" in (await pages(env, "admin", "/drift"))[0]
 
 

@@ -7,7 +7,8 @@ from datetime import UTC, datetime
 import pytest
 from msgspec.structs import replace
 
-from medmost.domain import decisions, pairing
+from medmost.config.system_files import with_channels
+from medmost.domain import decisions, erasure, pairing
 from medmost.domain.appointments import answers, notices
 from medmost.domain.appointments.plans import answer_blocked, merge_appointment
 from medmost.domain.appointments.requests import (
@@ -30,6 +31,7 @@ from medmost.domain.reasons import Reason
 from medmost.domain.record import (
     BOTH,
     Decline,
+    ErasedCopy,
     Observation,
     Pair,
     Problem,
@@ -1010,3 +1012,43 @@ def test_cleared_details_never_reach_the_clinic(move):
 def test_a_notice_does_not_deny_a_visit_whose_start_is_unreadable():
     pair = unstore(visit(), Side.EMIAS, Problem("starts_at", "format", "X"))
     assert notices.notice_for(pair, VISIT, AGREED, UNLINKED)["cancel_reason"] == answers.UNDER_REVIEW.ru
+
+
+# ---------------------------------------------------------------- the patient was erased
+HUB_VISIT = with_channels(mappings(), {"visit": "fer"})["visit"].kind
+
+
+def erased_writes(pair, kind=VISIT):
+    pair = erasure.visit_without_values(pair, kind)
+    visible = visibility(pair, kind, Consent.MISSING)
+    writes = plan_retractions(pair, kind, visible, BEFORE)
+    return writes_of(notices.plan_without_notice(pair, kind, writes, visible.reasons, BEFORE))
+
+
+@pytest.mark.parametrize(
+    ("portal", "clinic", "writes", "at_hub"),
+    [
+        ({}, {}, {}, {}),
+        (CANCELLED, {}, {Side.EMIAS: CANCELLED}, {Side.EMIAS: CANCELLED}),
+        (ELEVEN, {}, {Side.GOSUSLUGI: rejected(answers.NOT_LINKED)}, {Side.GOSUSLUGI: "delete"}),
+        ({}, ELEVEN, {Side.GOSUSLUGI: rejected(answers.NOT_AT_CLINIC)}, {Side.GOSUSLUGI: "delete"}),
+        ({}, CANCELLED, {Side.GOSUSLUGI: ENDED_BY_CLINIC}, {Side.GOSUSLUGI: "delete"}),
+    ],
+)
+def test_erased_patients_visit_is_decided_without_values(portal, clinic, writes, at_hub):
+    pair = visit(portal, clinic)
+    assert erasure.is_upcoming_visit(pair, VISIT, BEFORE)
+    assert (erased_writes(pair), erased_writes(pair, HUB_VISIT)) == (writes, at_hub)
+
+
+def test_only_a_wrong_copy_outlasts_an_erasure_besides_upcoming_visits():
+    def fate(pair, now=BEFORE):
+        return erasure.is_upcoming_visit(pair, VISIT, now), erasure.has_wrong_copy(
+            pair, VISIT, "level", "", now
+        )
+
+    assert fate(visit(), AFTER) == fate(visit(NEVER), AFTER) == (False, False)
+    assert fate(visit(disputed=True)) == fate(visit({}, CANCELLED), AFTER) == (False, True)
+    removal = erasure.removal_of(2, VISIT, ErasedCopy("visit", "g1", 3, ""))
+    visible = visibility(removal, VISIT, Consent.MISSING)
+    assert writes_of(plan_retractions(removal, VISIT, visible, BEFORE)) == {Side.GOSUSLUGI: "delete"}

@@ -49,6 +49,12 @@ def pair(**flags):
         ({"may_follow": 7}, "ambiguous", "no_consent", "new_policy"),
         ({"holds": {Hold.REASSIGNED}}, None, "no_consent", "reassigned"),
         ({"superseded": True, "rejection": REJECTION}, "refused", "no_consent", "correction_held"),
+        (
+            {"superseded": True, "rejection": Rejection("gosuslugi", "dropped")},
+            "refused",
+            "no_consent",
+            "discarded",
+        ),
         ({"emias": SideState(restricted=True)}, "withheld", "no_consent", None),
         ({"awaits_clinic": True, "holds": {Hold.DUPLICATE}}, "withheld", "no_consent", None),
         ({"awaits_clinic": True, "disputed": True}, "ambiguous", "no_consent", "disputed"),

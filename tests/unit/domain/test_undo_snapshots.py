@@ -7,6 +7,7 @@ import copy
 import pytest
 
 from medmost.domain import decisions
+from medmost.domain.pairing import mark_decision_delivered
 from medmost.domain.record import Pair, PendingDecision, Side, SideState
 
 
@@ -56,3 +57,13 @@ def test_record_decision_is_undone() -> None:
     after.pending_decisions = {"*": PendingDecision(value=None, pending_sides=[])}
     decisions.restore_snapshot(after, "*", snapshot)
     assert after == before
+
+
+@pytest.mark.parametrize("shown", ["b", "c"])
+def test_reverted_decision_ends_in_a_conflict(shown: str) -> None:
+    after = pair(gosuslugi=SideState(presence="here", current={"f": shown}))
+    decisions.revert(after, "f", Side.GOSUSLUGI, "b")
+    owed = {} if shown == "b" else {"f": PendingDecision("b", [Side.GOSUSLUGI], reopens=True)}
+    assert after.pending_decisions == owed
+    mark_decision_delivered(after, "f", Side.GOSUSLUGI)
+    assert (after.review_fields, after.pending_decisions) == (["f"], {})

@@ -19,6 +19,7 @@ from medmost.store import erasure
 from medmost.store.records import links
 from medmost.sync.engine.housekeeping import run_housekeeping
 from medmost.sync.inbound.fhir_state import FhirState
+from medmost.sync.rereads.due_pairs import recheck_next_batch
 from support.console.server import app_of
 from support.documents.clinic import CHANNELS, deliver, load_dictionaries, send_documents, sign_all
 from support.documents.fhir_laboratory import BLOOD, laboratory, signed_report
@@ -194,6 +195,10 @@ async def test_no_table_keeps_what_must_end(tmp_path, channel: str) -> None:
         await database.write(lambda tx: fill_empty_tables(tx, subject, app.context.clock.now()))
         code, _ = await operate(app_of(app, tmp_path), "person.erase", {"policy": POLICY}, lambda *_: None)
         await app.synchronize()
+        assert await marks(app) == {}
+        assert set((await database.read(lambda tx: erasure.pairs_of(tx, [patient]))).values()) == {"visit"}
+        app.context.clock.skipped_seconds += 4 * 86_400  # an upcoming visit has a pair until its day ends
+        await database.write(lambda tx: recheck_next_batch(tx, app.context))
         left = await database.read(
             lambda tx: [t for t in tables.END_WITH_ERASURE if count_references(tx, t, subject)]
         )

@@ -39,10 +39,11 @@ const provider = new Provider(`http://127.0.0.1:${port}`, {
 });
 
 async function signIn(ctx) {
-  const { params, session } = await provider.interactionDetails(ctx.req, ctx.res);
+  const { params, prompt, session } = await provider.interactionDetails(ctx.req, ctx.res);
   if (params.provider !== "esia_oauth") ctx.throw(400, "the parameter provider must select ESIA");
   const login = ctx.method === "POST" && new URLSearchParams(await text(ctx.req)).get("username");
-  const accountId = session?.accountId ?? String(accounts.findLastIndex((account) => account.login === login));
+  const signedIn = prompt.name === "login" ? undefined : session?.accountId;
+  const accountId = signedIn ?? String(accounts.findLastIndex((account) => account.login === login));
   if (!accounts[accountId]) {
     ctx.body = page(`<form method="post"><input name="username"><input name="password" type="password">
       <button>Sign In</button></form>`);

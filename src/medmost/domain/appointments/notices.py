@@ -8,7 +8,8 @@ from __future__ import annotations
 
 from medmost.domain.appointments import answers
 from medmost.domain.appointments.plans import DOUBTS, blocked_reason, rejection_values
-from medmost.domain.appointments.values import is_upcoming_booking, last_agreed, value_of
+from medmost.domain.appointments.table import Action, Flow
+from medmost.domain.appointments.values import assess, is_upcoming_booking, last_agreed, value_of
 from medmost.domain.horizon import starts_at
 from medmost.domain.kinds import Kind
 from medmost.domain.merge import PlannedWrite
@@ -35,19 +36,42 @@ def needs_notice(pair: Pair, kind: Kind, reasons: frozenset[Reason], now: float)
 
 def notice_for(pair: Pair, kind: Kind, booking: Fields, reasons: frozenset[Reason]) -> Fields:
     """Return the rejected record for a booking, or no values if the mapping cannot reject one."""
-    reason = _reason_for(pair, kind, booking, reasons)
+    reason = _reason_for(pair, kind, starts_at(kind, booking), reasons)
     if (values := rejection_values(kind, "", "slot_taken")) is None:
         return {}
     shown = {name: booking[name] for name in (*kind.key, *kind.slot_fields) if booking.get(name) is not None}
     return shown | {name: reason.ru if value is None else value for name, value in values.items()}
 
 
-def _reason_for(pair: Pair, kind: Kind, booking: Fields, reasons: frozenset[Reason]) -> Message:
+def plan_without_notice(
+    pair: Pair, kind: Kind, writes: dict[Side, PlannedWrite], reasons: frozenset[Reason], now: float
+) -> dict[Side, PlannedWrite]:
+    """Return the writes for an erased patient's appointment, of which no value may be stored meanwhile.
+
+    The booking itself is rejected instead of being replaced. The hub is only told that it has ended.
+    """
+    booking = summary_of(kind, pair.gosuslugi)
+    if not kind.is_remote(Side.GOSUSLUGI):
+        situation = assess(pair, kind, Flow.SHUT)
+        to_clinic = {side: writes[side] for side in writes.keys() - {Side.GOSUSLUGI}}
+        is_false = situation is not None and situation.action in (Action.END, Action.RESTORE)
+        return {Side.GOSUSLUGI: PlannedWrite("delete", {})} if is_false else to_clinic
+    planned = writes.get(Side.GOSUSLUGI)
+    is_removal = planned is not None and planned.op == "delete" and not pair.gosuslugi.must_recreate
+    values = rejection_values(kind, "", "slot_taken")
+    if not (is_removal and values and booking and needs_notice(pair, kind, reasons, now)):
+        return writes
+    reason = _reason_for(pair, kind, booking.booked_until, reasons)
+    fields: Fields = {name: reason.ru if value is None else value for name, value in values.items()}
+    return {Side.GOSUSLUGI: PlannedWrite("put", fields)}
+
+
+def _reason_for(pair: Pair, kind: Kind, start: float | None, reasons: frozenset[Reason]) -> Message:
     """Deny the visit only if it has another start, and not if it only has another doctor."""
     visit = summary_of(kind, pair.emias)
     if visit is None or visit.booked_until is None or visit.digest == last_agreed(kind, pair.emias).slot:
         return blocked_reason(pair, reasons)
-    has_other_start = visit.booked_until not in (starts_at(kind, booking), UNKNOWN_START)
+    has_other_start = visit.booked_until not in (start, UNKNOWN_START)
     return answers.NOT_AT_CLINIC if has_other_start else answers.UNDER_REVIEW
 
 

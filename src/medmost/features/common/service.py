@@ -10,13 +10,14 @@ from medmost.domain.kinds import Kind
 from medmost.domain.record import BOTH, Fields, Side
 from medmost.domain.values import parse
 from medmost.features.daily_work.tasks.grouping import with_owned_tasks
-from medmost.i18n.names import kind_name
+from medmost.i18n.names import kind_label, kind_name
 from medmost.mapping.compiler import KindMapping
 from medmost.mapping.language import FieldRule
 from medmost.store.filters import RecordFilter
 from medmost.store.history import journal
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
+from medmost.translation import Message
 from medmost.translation import gettext as _
 
 
@@ -114,6 +115,11 @@ def kind_title(app: App, kind: str) -> dict[str, str]:
     """Return the kind's title from its mapping, keyed by language."""
     definition = app.context.declared_kind(kind)
     return {"ru": definition.title_ru, "en": definition.title_en}
+
+
+def kind_heading(app: App, kind: str) -> Message:
+    """Return the name under which the console's pages list a kind."""
+    return kind_label(kind, {kind: app.context.declared_kind(kind).title})
 
 
 def field_title(app: App, kind: str, field: str) -> dict[str, str]:

@@ -30,8 +30,12 @@ GET /api/v1/gates/{kind}: Критерии перехода одного тип�
 GET /api/v1/links: Список подключений с замаскированными номерами
 POST /api/v1/links: Подключить полисы по бумажным согласиям
 GET /api/v1/links/acts/{name}: Акт об уничтожении данных
+GET /api/v1/links/acts: Получить список актов об уничтожении, начиная с новых
 POST /api/v1/links/erase: Уничтожить данные пациента
 POST /api/v1/links/search: Найти подключения пациента, включая завершённые
+GET /api/v1/links/upload: Ход проверки, предпросмотр или результат вашего списка согласий
+POST /api/v1/links/upload: Загрузить список согласий для предпросмотра
+POST /api/v1/links/upload/decide: Импортировать или отменить ваш список согласий
 POST /api/v1/links/{id}/confirm: Возобновить приостановленное подключение
 POST /api/v1/links/{id}/revoke: Отозвать подключение
 GET /api/v1/reports: Обращения граждан, начиная со старых
@@ -60,6 +64,8 @@ GET /api/v1/runs/{what}: Список сверок, планов или мигр
 POST /api/v1/runs/{what}: Запустить сверку, план или миграцию
 GET /api/v1/runs/{what}/{id}: Запуск и его отчёт с замаскированными ключами
 GET /api/v1/runs/{what}/{id}/findings/{number}: Текущие значения расхождения в обеих системах
+GET /api/v1/findings: Открытые расхождения сверок с планируемыми исправлениями
+POST /api/v1/findings/repair: Исправить до 50 открытых расхождений
 POST /api/v1/runs/{what}/{id}/report: Выгрузить отчёт в файл
 POST /api/v1/runs/{what}/{id}/sign: Утвердить результат
 DELETE /api/v1/session: Выйти
@@ -70,6 +76,7 @@ POST /api/v1/session/reason: Указать причину просмотра б
 POST /api/v1/pause: Приостановить или возобновить отправку
 GET /api/v1/stages: Этап, защитная остановка и пауза каждого типа данных
 PUT /api/v1/stages/{kind}: Изменить этап типа данных
+POST /api/v1/stages/{kind}/restart: Начать опытную эксплуатацию заново с текущими критериями и без сравнений
 POST /api/v1/stages/{kind}/cancel: Предложить отмену опытной эксплуатации и возврат на прежний этап
 POST /api/v1/stages/{kind}/approve: Подтвердить этап, предложенный другим пользователем
 POST /api/v1/check: Проверить обе системы, как `medmost check`

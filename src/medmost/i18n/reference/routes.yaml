@@ -22,8 +22,8 @@ routes:
     en: ['One background job whose statements time out (`MM-STATE-TIMEOUT`). The log names it. The incident also ends after 30 minutes without a timeout', Three failures]
     ru: ['Фоновое задание, SQL-запросы которого завершаются по тайм-ауту (`MM-STATE-TIMEOUT`). Его имя указано в логе. Инцидент завершается и после 30 минут без тайм-аутов', Три ошибки]
   '`sign-in`':
-    en: ["Citizens' sign-ins. The log has each cause, under `citizen request failed`", Three failures]
-    ru: ['Вход граждан. Причины записаны в логе как `citizen request failed`', Три ошибки]
+    en: ["Citizens' sign-ins and links. `medmost check` names the cause", 'Three accounts or browsers; five for mismatched cards; ten for unknown numbers and abandoned sign-ins']
+    ru: ['Вход граждан и подключение полисов. Причину называет `medmost check`', 'Три учётные записи или браузера; пять при расхождении с картой; десять для неизвестных номеров и незавершённых входов']
   '`ferzl`':
     en: [Policy checks, An hour]
     ru: [Проверка полисов, Час]
@@ -75,7 +75,7 @@ en: |
   - An outage or denied access. They have their own notifications, and the alert reports denied access as the route `access`.
   - A rate limit while other writes succeed, final rejections of queued writes, and unsigned documents.
   - Taken or removed slots, cancellations of finished visits, unsupported requests and unknown patients.
-  - Declined sign-ins, unverified accounts and expired sessions.
+  - Policy numbers with a wrong check digit.
 
   ## Outages and denied access
 
@@ -126,7 +126,7 @@ ru: |
   - Недоступность и отказ в доступе. У них свои уведомления, а в оповещении отказ указан как маршрут `access`.
   - Лимит запросов, пока остальные записи передаются, окончательные отказы по записям из очереди и неподписанные документы.
   - Занятые и удалённые слоты, отмена завершённых приёмов, неподдерживаемые запросы и неизвестные пациенты.
-  - Отказ от входа, неподтверждённые учётные записи и истёкшие сеансы.
+  - Номера полисов с неверной контрольной цифрой.
 
   ## Недоступность и отказ в доступе
 

@@ -8,10 +8,12 @@ from typing import Any, Final
 import msgspec
 
 from medmost.crypto.cipher import Cipher
+from medmost.store import settings
 from medmost.store.rows import insert_returning_id
-from medmost.store.transaction import Transaction
+from medmost.store.transaction import Transaction, is_shared
 
 TABLE: Final = "citizen_report"
+LAST_NUMBER: Final = "reports.last_number"
 
 
 class Topic(StrEnum):
@@ -32,6 +34,7 @@ class ReportContents(msgspec.Struct, frozen=True):
     text: str
     reply: str = ""
     filed_by: str = ""  # the operator who entered a caller's report
+    record_date: str = ""  # the date under which the citizen saw the record
 
 
 class Report(msgspec.Struct, frozen=True):
@@ -69,6 +72,7 @@ def add(
     id_ = insert_returning_id(
         tx,
         TABLE,
+        **({} if is_shared(tx) else {"id": _next_number(tx)}),
         pair=pair,
         link=link,
         kind=kind,
@@ -86,6 +90,14 @@ def add(
         (body, pair, id_),
     )
     return id_
+
+
+def _next_number(tx: Transaction) -> int:
+    """Return a new report's ID. Unlike a sequence, SQLite would reuse the ID of the last deleted row."""
+    (highest,) = tx.execute("SELECT COALESCE(MAX(id), 0) FROM citizen_report").fetchone()
+    number = max(int(highest), int(settings.setting(tx, LAST_NUMBER) or 0)) + 1
+    settings.set_setting(tx, LAST_NUMBER, str(number))
+    return number
 
 
 def decide(

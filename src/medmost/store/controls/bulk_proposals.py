@@ -17,6 +17,8 @@ from medmost.store.transaction import Transaction, query_in
 PROPOSED = "proposed"
 DONE = "done"
 WITHDRAWN = "withdrawn"
+RELEASE_ACTION: Final = "brakes.release"
+"""The action of a proposal to release a safety stop."""
 FREE_TEXT_KEYS: Final = ("value", "reason")
 """The keys of `BulkProposal.how` that contain free text entered by users, which may identify a patient."""
 
@@ -31,6 +33,8 @@ class BulkProposal(msgspec.Struct, kw_only=True):
         result: The number of items that succeeded, and the failed items with their error codes.
         words: The free text from `how` in its stored form. It becomes unreadable if one of the affected
             patients is erased.
+        damage: For each item that deleted or withdrew a record when it was proposed: the actions, systems and
+            kinds. None in a proposal of an earlier release.
     """
 
     id: int = 0
@@ -46,6 +50,7 @@ class BulkProposal(msgspec.Struct, kw_only=True):
     sums: dict[str, int]
     result: dict[str, Any] | None = None
     words: SharedText | None = None
+    damage: dict[str, list[Any]] | None = None
 
 
 _COLUMNS = "id, act, state, number, proposed_by, proposed_at, decided_by, decided_at, body"
@@ -103,6 +108,26 @@ def pending(tx: Transaction, cipher: Cipher, action: str) -> list[BulkProposal]:
     return [_from_row(cipher, row) for row in tx.execute(query, (action,)).fetchall()]
 
 
+def find_same(tx: Transaction, cipher: Cipher, proposal: BulkProposal) -> BulkProposal | None:
+    """Return a pending proposal of the same action on the same items, regardless of its reason and time."""
+
+    def essence(of: BulkProposal) -> tuple[object, ...]:
+        return of.items, {name: value for name, value in of.how.items() if name not in ("reason", "as_of")}
+
+    return next(
+        (other for other in pending(tx, cipher, proposal.act) if essence(other) == essence(proposal)), None
+    )
+
+
+def withdraw_releases(tx: Transaction, cipher: Cipher, stops: Collection[int], by: str, at: float) -> None:
+    """Withdraw the proposals to release safety stops that have ended."""
+    for proposal in pending(tx, cipher, RELEASE_ACTION) if stops else ():
+        if not set(stops).isdisjoint(proposal.how["ids"]):
+            decide(
+                tx, cipher, msgspec.structs.replace(proposal, state=WITHDRAWN, decided_by=by, decided_at=at)
+            )
+
+
 def waiting(tx: Transaction) -> list[tuple[str, float]]:
     """Return the author and the creation time of each proposal that awaits approval."""
     return tx.execute(
@@ -142,7 +167,7 @@ def _encrypt_free_text(tx: Transaction, cipher: Cipher, proposal: BulkProposal) 
 
 def _affected_patients(tx: Transaction, proposal: BulkProposal) -> Iterable[bytes]:
     """Return the blind indexes of the patients that the proposal affects."""
-    table = "conflict" if proposal.act == "conflicts.resolve" else "pair"
+    table = "conflict" if proposal.act.startswith("conflicts.") else "pair"
     # A delivery ID starts with the pair ID.
     ids = sorted({int(str(id_).partition(".")[0]) for id_ in proposal.items})
     query = f"SELECT DISTINCT patient_index FROM {table} WHERE patient_index IS NOT NULL AND id IN (?…)"
@@ -155,7 +180,9 @@ def _encrypt_body(cipher: Cipher, proposal: BulkProposal) -> bytes:
         "bulk",
         proposal.act,
         None,
-        msgspec.json.encode([proposal.items, how, proposal.sums, proposal.result, proposal.words]),
+        msgspec.json.encode(
+            [proposal.items, how, proposal.sums, proposal.result, proposal.words, proposal.damage]
+        ),
     )
 
 
@@ -179,4 +206,5 @@ def _from_row(cipher: Cipher, row: tuple[Any, ...]) -> BulkProposal:
         sums=sums,
         result=result,
         words=words,
+        damage=rest[1] if len(rest) > 1 else None,
     )

@@ -36,24 +36,41 @@ class HeldDelivery(NamedTuple):
 
 
 class Selection(NamedTuple):
-    """The pending deliveries of some kinds. `safety_stop` limits them to those that this stop holds."""
+    """The pending deliveries of some kinds. `safety_stop` limits them to those that this stop holds.
+
+    With `unreleased`, the deliveries that are exempt from that stop are omitted. With `as_of`, so are those
+    that were queued later.
+    """
 
     kinds: Sequence[str]
     which: Which = "all"
     safety_stop: SafetyStopRow | None = None
+    unreleased: bool = False
+    as_of: float | None = None
 
-    def sql(self) -> tuple[str, list[str]]:
+    def sql(self) -> tuple[str, list[object]]:
         """Return the FROM and WHERE clauses, and their parameters."""
         query = (
             "FROM delivery JOIN pair ON pair.id = delivery.pair WHERE delivery.state IN ('due', 'waiting') "
             f"AND delivery.kind IN ({','.join('?' * len(self.kinds)) or 'NULL'}){_FILTERS[self.which]}"
         )
+        values: list[object] = [*self.kinds]
+        if self.as_of is not None:
+            query += " AND delivery.first_at <= ?"
+            values.append(self.as_of)
+        if self.safety_stop is not None and self.unreleased:
+            # The exemption of an update does not cover the deletion that has replaced it.
+            query += (
+                " AND (delivery.let_through || ' ' NOT LIKE ? "
+                f"OR ({_DELETES} AND delivery.let_through NOT LIKE ?))"
+            )
+            values += [f"% {self.safety_stop.id} %", f"% {DELETES}%"]
         if self.safety_stop is None or not self.safety_stop.change_type:
-            return query, [*self.kinds]
+            return query, values
         clinics = self.safety_stop.held_clinics
         query += " AND delivery.triggers LIKE ?"
         query += f" AND delivery.clinic IN ({','.join('?' * len(clinics))})" if clinics else ""
-        return query, [*self.kinds, f"%{self.safety_stop.trigger}%", *clinics]
+        return query, [*values, f"%{self.safety_stop.trigger}%", *clinics]
 
 
 def held_by(safety_stop: SafetyStopRow, kinds: Iterable[str], which: Which = "all") -> Selection:
@@ -66,6 +83,13 @@ def count(tx: Transaction, selection: Selection) -> dict[str, int]:
     held, values = selection.sql()
     rows = tx.execute(f"SELECT delivery.kind, COUNT(*) {held} GROUP BY delivery.kind", values)
     return {kind: int(number) for kind, number in rows}
+
+
+def count_by_target(tx: Transaction, selection: Selection) -> dict[tuple[str, str], int]:
+    """Return the number of selected deliveries by target system and kind."""
+    held, values = selection.sql()
+    query = f"SELECT delivery.side, delivery.kind, COUNT(*) {held} GROUP BY delivery.side, delivery.kind"
+    return {(side, kind): int(number) for side, kind, number in tx.execute(query, values)}
 
 
 def page(tx: Transaction, selection: Selection, after: int, pairs: int) -> list[HeldDelivery]:
@@ -93,9 +117,25 @@ def among(tx: Transaction, selection: Selection, pairs: Sequence[int]) -> dict[s
     return {f"{pair}.{side}": kind for pair, side, kind in query_in(tx, query, values, pairs)}
 
 
+def let_all_through(
+    tx: Transaction, safety_stop: SafetyStopRow, selection: Selection, *, deletes: bool
+) -> int:
+    """Exempt the selected deliveries from a stop, and return their number."""
+    held, values = selection.sql()
+    return tx.execute(
+        "UPDATE delivery SET let_through = let_through || ?, state = 'due' "
+        f"WHERE (pair, side) IN (SELECT delivery.pair, delivery.side {held})",
+        (_exemption(safety_stop, deletes=deletes), *values),
+    ).rowcount
+
+
+def _exemption(safety_stop: SafetyStopRow, *, deletes: bool) -> str:
+    return f" {safety_stop.id}{' ' + DELETES if deletes else ''}"
+
+
 def let_through(tx: Transaction, safety_stop: SafetyStopRow, ids: Iterable[str], *, deletes: bool) -> int:
     """Exempt the deliveries with these ``pair.side`` IDs from a stop. Return how many were still pending."""
-    exemption = f" {safety_stop.id}{' ' + DELETES if deletes else ''}"
+    exemption = _exemption(safety_stop, deletes=deletes)
     exempted = 0
     for pair, _, side in (id_.partition(".") for id_ in ids):
         updated = tx.execute(

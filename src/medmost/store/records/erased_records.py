@@ -1,8 +1,8 @@
 """The record IDs to read if an erased patient is linked again (rule: erased-stays-out).
 
 Systems cannot list the records of one patient, so without these IDs a new link would require reading every
-list again. Each ID is encrypted with a key that is derived from the patient's blind index. That index is not
-stored anywhere after the erasure, so the key is available only when the policy number is presented again.
+list again. Each ID is encrypted with a key that is derived from the patient's blind index. After the erasure,
+that index is stored only with an upcoming appointment. Otherwise, the key needs the policy number.
 """
 
 from __future__ import annotations
@@ -16,8 +16,8 @@ from cryptography.hazmat.primitives.ciphers.aead import AESSIV
 from medmost.crypto.cipher import Cipher
 from medmost.crypto.kdf import derive
 from medmost.store.records import counterparts, pending_reads
-from medmost.store.records.counterparts import Counterpart
-from medmost.store.transaction import Transaction
+from medmost.store.records.counterparts import Counterpart, RecordId
+from medmost.store.transaction import Transaction, query_in
 
 _COMPLETE = b""
 """The body of the row which indicates that all of the patient's skipped records are listed."""
@@ -49,11 +49,39 @@ def mark_complete(tx: Transaction, cipher: Cipher, index: bytes) -> bool:
     return tx.execute(_INSERT, (_owner_and_key(cipher, index)[0], _COMPLETE)).rowcount == 1
 
 
+def is_complete(tx: Transaction, cipher: Cipher, index: bytes) -> bool:
+    query = "SELECT 1 FROM erased_record WHERE owner = ? AND body = ?"
+    return tx.execute(query, (_owner_and_key(cipher, index)[0], _COMPLETE)).fetchone() is not None
+
+
 def request_reads(tx: Transaction, cipher: Cipher, index: bytes) -> None:
     """Move the stored IDs of the owner of `index` to the pending reads, and restore their counterparts."""
     owner, key = _owner_and_key(cipher, index)
     query = "DELETE FROM erased_record WHERE owner = ? AND body != ? RETURNING body"
     bodies = [row[0] for row in tx.execute(query, (owner, _COMPLETE))]
-    records = [msgspec.msgpack.decode(key.decrypt(body, None), type=ErasedRecordId) for body in bodies]
+    records = _decrypt(key, bodies)
     pending_reads.add(tx, {record[:3] for record in records})
-    counterparts.save(tx, {record[:3]: record.counterpart for record in records if record.counterpart})
+    paired = _latest_counterparts(records)
+    for kind, side in sorted({id_[:2] for id_ in paired}):  # an upcoming visit can have its pair already
+        query = "SELECT ref FROM alias WHERE kind = ? AND side = ? AND pair + 0 > 0 AND ref IN (?…)"
+        refs = [id_[2] for id_ in paired if id_[:2] == (kind, side)]
+        for (ref,) in query_in(tx, query, (kind, side), refs):
+            del paired[kind, side, ref]
+    counterparts.save(tx, paired)
+
+
+def counterparts_of(tx: Transaction, cipher: Cipher, index: bytes) -> dict[RecordId, Counterpart]:
+    """Return what each record of the owner of `index` was last paired with."""
+    owner, key = _owner_and_key(cipher, index)
+    rows = tx.execute("SELECT body FROM erased_record WHERE owner = ? AND body != ?", (owner, _COMPLETE))
+    return _latest_counterparts(_decrypt(key, [body for (body,) in rows]))
+
+
+def _decrypt(key: AESSIV, bodies: Iterable[bytes]) -> list[ErasedRecordId]:
+    return [msgspec.msgpack.decode(key.decrypt(body, None), type=ErasedRecordId) for body in bodies]
+
+
+def _latest_counterparts(records: Iterable[ErasedRecordId]) -> dict[RecordId, Counterpart]:
+    """Return the newest entries, because a visit is listed again each time that its pair ends."""
+    paired = [(record[:3], record.counterpart) for record in records if record.counterpart]
+    return dict(sorted(paired, key=lambda item: item[1].version or 0))

@@ -1,6 +1,7 @@
 """Finds the copies for which `domain.visibility.shows_outdated_copy` is true, without reading every pair.
 
 Each part of that rule has an index: `pair_cause.outdated`, `delivery.replaces_copy` and the open conflicts.
+The copies that an audit has found to be wrong are counted too.
 """
 
 from __future__ import annotations
@@ -13,6 +14,7 @@ from medmost.domain.wait_reasons import WaitReason
 from medmost.store import settings
 from medmost.store.controls import held_changes, stages
 from medmost.store.filters import RecordFilter
+from medmost.store.records import audit_findings
 from medmost.store.records.set_aside import IS_SET_ASIDE
 from medmost.store.transaction import Transaction
 
@@ -77,10 +79,16 @@ def _parts(kinds: Sequence[str], open_kinds: Sequence[str], now: float) -> list[
         f"DISTINCT pair FROM conflict AS item WHERE state = 'open' AND {personal} "
         f"AND {_IS_UNLISTED} AND {_IS_HELD_BY_CONFLICT}"
     )
+    # A current finding's pair has no delivery.
+    found = (
+        f"DISTINCT pair FROM (SELECT kind, pair FROM {audit_findings.OPENED} AND exposed = 1 "
+        f"AND pair IS NOT NULL) AS item WHERE {personal} AND {_IS_UNLISTED} AND NOT ({_IS_HELD_BY_CONFLICT})"
+    )
     return [
         (f"pair FROM pair_cause AS item WHERE outdated = 1 AND {personal}", [*kinds]),
         (undelivered, [*kinds, now - GRACE_SECONDS, *open_kinds]),
         (in_conflict, [*kinds]),
+        (found, [*kinds]),
     ]
 
 

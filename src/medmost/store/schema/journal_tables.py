@@ -103,6 +103,7 @@ erased_mark = Table(
     metadata,
     # crypto.cipher.Cipher.erasure_marker of a policy number, or of a SNILS and birth date
     Column("mark", String, primary_key=True),
+    Column("erasure", String),  # the latest erasure of this policy number, if it is known
 )
 
 consent_mark = Table(

@@ -25,6 +25,26 @@ run_slice = Table(
     Index("run_slice_state", "state", "run"),
 )
 
+audit_finding = Table(
+    "audit_finding",  # see `store.records.audit_findings.StoredFinding`
+    metadata,
+    Column("id", String, primary_key=True),
+    Column("kind", String, nullable=False),
+    Column("what", String, nullable=False),
+    Column("pair", INT64),
+    Column("side", String, nullable=False),
+    Column("ref", String, nullable=False),
+    Column("body", String, nullable=False),
+    Column("plan", String, nullable=False),
+    Column("exposed", INT64, nullable=False),
+    Column("basis", String, nullable=False),
+    Column("found_at", Float, nullable=False),
+    Column("due_at", Float),
+    Column("opened_at", Float),
+    Index("audit_finding_pair", "pair"),
+    Index("audit_finding_kind", "kind", "pair"),
+)
+
 audit_coverage = Table(
     "audit_coverage",  # when each range of modification times was last audited
     metadata,

@@ -40,6 +40,14 @@ link = Table(
     Index("link_any_account", "account_index"),
 )
 
+link_attempt = Table(
+    "link_attempt",
+    metadata,
+    Column("account_tag", String, primary_key=True),  # a keyed hash of the citizen's account ID
+    Column("slot", INT64, primary_key=True, autoincrement=False),
+    Column("expires_at", Float, nullable=False),
+)
+
 citizen_report = Table(
     "citizen_report",
     metadata,

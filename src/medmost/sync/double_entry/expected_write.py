@@ -59,6 +59,14 @@ def compare_entry(context: Context, row: PairRow, comparison: EntryComparison) -
     return None if target.current is None else compare_values(context, comparison, source.current, target)
 
 
+def is_undone(context: Context, row: PairRow, comparison: EntryComparison) -> bool:
+    """Return whether a compared record has joined another pair, or has ended without a second entry."""
+    source = row.pair.side(comparison.source)
+    is_canceled = source.current is not None and context.kind(comparison.kind).key_released(source.current)
+    has_ended = is_canceled or source.presence != Presence.HERE
+    return row.pair.closed or (has_ended and row.pair.side(comparison.target).presence != Presence.HERE)
+
+
 def compare_values(
     context: Context, comparison: EntryComparison, entered: Fields, target: SideState
 ) -> ComparedEntry:

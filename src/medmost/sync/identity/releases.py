@@ -3,12 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Collection
+from copy import deepcopy
 
+from msgspec import structs
 from msgspec.structs import replace
 
 from medmost.domain.errors import Fatal
+from medmost.domain.merge import PlannedWrite
 from medmost.domain.pairing import confirm_delete
-from medmost.domain.reasons import Reason, review_reason
+from medmost.domain.reasons import DISCARD_CODE, Reason, review_reason
 from medmost.domain.record import BOTH, Pair, Rejection, Side
 from medmost.domain.states import Hold, Missing, Presence
 from medmost.store.channels import citizen_reports
@@ -16,9 +19,11 @@ from medmost.store.records.deliveries import Delivery
 from medmost.store.records.pairs import PairRow
 from medmost.sync.identity import decisions
 from medmost.sync.pairs.context import MappedObservation
+from medmost.sync.pairs.planning import plan_pair
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.retained_values import release
 from medmost.sync.pairs.unit_of_work import UnitOfWork
+from medmost.sync.pairs.working_set import WorkingSet
 from medmost.translation import gettext as _
 
 
@@ -106,12 +111,24 @@ def retry_rejected(work: UnitOfWork, side: Side, code: str = "") -> int:
 
 
 def abandon_delivery(work: UnitOfWork, delivery: Delivery) -> None:
-    """Drop a failed delivery, and hold its pair as rejected until it changes."""
+    """Drop a failed delivery, and hold its pair until it changes."""
     row = work.rows[delivery.pair]
-    row.pair.gosuslugi.sent = row.pair.emias.sent = None
-    row.pair.rejection = Rejection(delivery.side, "dropped", delivery.reason)
+    _hold_as_discarded(row.pair, delivery)
     work.restart_delivery(delivery)  # it remains if the outdated copy must now be retracted
     replan(work, row)
+
+
+def writes_after_abandoning(work: WorkingSet, delivery: Delivery) -> dict[Side, PlannedWrite]:
+    """Return the retractions that `abandon_delivery` would cause, without modifying the pair."""
+    row = work.rows[delivery.pair]
+    row = structs.replace(row, pair=deepcopy(row.pair))
+    _hold_as_discarded(row.pair, delivery)
+    return plan_pair(work, row).merged.writes
+
+
+def _hold_as_discarded(pair: Pair, delivery: Delivery) -> None:
+    pair.gosuslugi.sent = pair.emias.sent = None
+    pair.rejection = Rejection(delivery.side, DISCARD_CODE, delivery.reason)
 
 
 def confirm_withdrawal(work: UnitOfWork, pair: Pair) -> None:

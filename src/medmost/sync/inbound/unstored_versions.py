@@ -11,11 +11,13 @@ from medmost.domain.attribution import OPEN
 from medmost.domain.horizon import starts_at
 from medmost.domain.record import Side
 from medmost.domain.retractions import was_synchronized
+from medmost.domain.states import Presence
 from medmost.domain.summaries import summary_of
 from medmost.store.controls import stages
 from medmost.store.records import cursors, patients
 from medmost.store.records.pairs import PairRow
 from medmost.sync.pairs.context import MappedObservation
+from medmost.sync.pairs.erased_pairs import is_erased
 from medmost.sync.pairs.rewording import summary_of_read
 from medmost.sync.pairs.working_set import WorkingSet
 
@@ -42,8 +44,14 @@ def update_summary(
         return
     if is_only_remapped and readable:
         return  # the record has not changed, so its copy is not outdated
-    if observation.origin or was_synchronized(row.pair) or _is_answered_booking(work, row, record):
+    is_at_clinic = observation.side is Side.EMIAS or row.pair.emias.presence != Presence.NEVER
+    is_erased_visit = kind.is_appointment and is_at_clinic and is_erased(work, record.patient_index)
+    is_copied = observation.origin or was_synchronized(row.pair)
+    if is_copied or is_erased_visit or _is_answered_booking(work, row, record):
         summary = summary_of_read(work.context, row.pair, record, is_reworded=is_reworded)
+        # A pair that was restored from its IDs has no agreed slot, so the clinic's stands for it.
+        if is_erased_visit and observation.side is Side.EMIAS and state.is_unread and state.version < 0:
+            summary = replace(summary, delivered_digest=summary.delivered_digest or summary.digest)
         state.summary = replace(summary, number=record.patient_index)
 
 

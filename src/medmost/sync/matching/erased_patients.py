@@ -2,10 +2,14 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
+
 from medmost.domain.attribution import OPEN, UNKNOWN_START
+from medmost.domain.horizon import starts_at
 from medmost.domain.identity import person_of
+from medmost.domain.record import Side
 from medmost.store import erasure
-from medmost.store.records import erased_records, links, number_assignments, patients
+from medmost.store.records import counterparts, erased_records, links, number_assignments, patients
 from medmost.store.records.erased_records import ErasedRecordId
 from medmost.sync.identity.erased import is_of_other_erased_patient
 from medmost.sync.pairs.context import MappedObservation
@@ -16,7 +20,8 @@ def block_if_erased(work: UnitOfWork, record: MappedObservation) -> bool:
     """Block an unpaired record of an erased patient who has no active link. Return whether it is blocked.
 
     A policy with a new number is detected by its SNILS and birth date. In that case the new number is also
-    marked as erased. The ID of a blocked record is stored, so that a new link can read the record.
+    marked as erased. The ID of a blocked record is stored, so that a new link can read the record. An
+    upcoming appointment is not blocked, and is handled like any other without a link.
     """
     tx = work.tx
     cipher = work.context.cipher
@@ -39,9 +44,47 @@ def block_if_erased(work: UnitOfWork, record: MappedObservation) -> bool:
         if not number_erased:
             erasure.add_erasure_markers(tx, cipher, [patient])
             erased_records.mark_complete(tx, cipher, patient)
-    elif not number_erased:
+    elif not number_erased or _must_stay_true(work, record, patient):
         return False
     erased_records.add(
         tx, cipher, patient, [ErasedRecordId(observation.kind, observation.side.value, observation.ref)]
     )
     return True
+
+
+def _is_upcoming(work: UnitOfWork, record: MappedObservation) -> bool:
+    """Return whether a record is an appointment in the future, and the portal's record can be read."""
+    kind = work.context.kind(record.observation.kind)
+    if not (kind.is_appointment and kind.is_remote(Side.GOSUSLUGI)) or record.reading is None:
+        return False
+    return (starts_at(kind, record.reading.fields) or 0) > work.now
+
+
+def _must_stay_true(work: UnitOfWork, record: MappedObservation, patient: bytes) -> bool:
+    """Return whether the decision table may act on an appointment (rule: erasure-keeps-protections)."""
+    observation = record.observation
+    if not _is_upcoming(work, record):
+        return False
+    if observation.side is Side.EMIAS or counterparts.find(
+        work.tx, observation.kind, observation.side, [observation.ref]
+    ):
+        return True
+    # Without the list of IDs, which early releases did not keep, the clinic may have an older booking.
+    is_new = observation.version == 1 and not observation.origin
+    return is_new or erased_records.is_complete(work.tx, work.context.cipher, patient)
+
+
+def recall_counterparts(work: UnitOfWork, records: Iterable[MappedObservation]) -> None:
+    """Let the upcoming appointments of erased patients find the records that they were paired with."""
+    cipher = work.context.cipher
+    for record in records if cipher.has_erasures else ():
+        patient = record.patient_index
+        if patient is None or not (cipher.was_erased(patient) and _is_upcoming(work, record)):
+            continue
+        kind, side = record.observation.kind, record.observation.side
+        known = erased_records.counterparts_of(work.tx, cipher, patient)
+        for ref in filter(None, (record.observation.ref, record.moved_from)):
+            counterpart = known.get((kind, side.value, ref))
+            if counterpart is not None and work.alias(kind, side, ref)[0] is None:
+                ids = ((kind, side.value, ref), (kind, side.other.value, counterpart.other_ref))
+                counterparts.save(work.tx, {id_: known[id_] for id_ in ids if id_ in known})

@@ -13,6 +13,7 @@ from medmost.store import settings
 from medmost.store.records import counterparts, horizon
 from medmost.store.records.counterparts import Counterpart
 from medmost.sync.matching import previous_pairs
+from medmost.sync.matching.erased_patients import recall_counterparts
 from medmost.sync.pairs.context import MappedObservation
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.sync.pairs.working_set import WorkingSet
@@ -27,6 +28,7 @@ def skip(work: UnitOfWork, kind: str, page: Sequence[MappedObservation]) -> list
     unbound = [record for record in page if not _has_pair(work, record)]
     # Other channels cannot read a pruned counterpart, so its pair would stay unread forever.
     if not work.context.kind(kind).expires and work.context.kind(kind).channel in EXCHANGE_CHANNELS:
+        recall_counterparts(work, unbound)
         for side in BOTH:
             _restore_pairs(
                 work, kind, side, [record for record in unbound if record.observation.side is side]

@@ -17,6 +17,7 @@ from medmost.sync.matching.erased_patients import block_if_erased
 from medmost.sync.matching.find_pair import is_for_other_patient
 from medmost.sync.matching.reassignment import reassign_record, separate_copy
 from medmost.sync.pairs.context import MappedObservation
+from medmost.sync.pairs.erased_pairs import is_erased
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 
@@ -72,7 +73,10 @@ def resume(work: UnitOfWork, row: PairRow, record: MappedObservation) -> PairRow
         source = row
         row = separate_copy(work, row)
         replan(work, source)
-    if record.reading and not record.reading.problems and _is_untouched(work, record, previous):
+    if is_erased(work, record.patient_index):
+        # An earlier cancellation is no request, because staff may have reopened the visit since.
+        row.pair.is_settled = previous is not None and previous.version == record.observation.version
+    elif record.reading and not record.reading.problems and _is_untouched(work, record, previous):
         for at in BOTH:  # every difference is the clinic's change
             row.pair.side(at).baseline = dict(record.reading.fields)
     return row

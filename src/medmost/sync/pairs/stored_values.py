@@ -19,6 +19,7 @@ from medmost.store.channels import citizen_reports
 from medmost.store.controls import comparisons
 from medmost.store.records import rechecks
 from medmost.store.records.pairs import PairRow
+from medmost.sync.pairs import erased_pairs
 from medmost.sync.pairs.authorization import is_without_consent
 from medmost.sync.pairs.owners import number_at
 from medmost.sync.pairs.working_set import WorkingSet
@@ -52,6 +53,8 @@ def erase_bodies(work: WorkingSet, row: PairRow, *, retracts: bool) -> None:
             state.summary = replace(state.summary, delivered_digest=state.summary.digest)
         state.sent = _retained_write(kind, state.sent)
     _keep_only(work, pair, baselines)
+    if erased_pairs.outlasts_erasure(work, row):  # the pair itself ends as soon as it protects nobody
+        erased_pairs.check_later(work, row)
 
 
 def erase_closed(work: WorkingSet, row: PairRow) -> None:

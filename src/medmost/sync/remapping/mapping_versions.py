@@ -8,7 +8,7 @@ effect that the change would have.
 from __future__ import annotations
 
 from medmost.mapping.version import encoded, kind_hash
-from medmost.store.controls import mapping_versions, safety_stops
+from medmost.store.controls import bulk_proposals, mapping_versions, safety_stops
 from medmost.store.controls.mapping_versions import MappingVersion
 from medmost.store.database import Database
 from medmost.store.history import events, journal
@@ -102,6 +102,7 @@ def _release_reverted(tx: Transaction, context: Context) -> None:
             continue
         if approved_version.hash == kind_hash(context.mappings[safety_stop.kind].rule):
             safety_stops.release(tx, [safety_stop], "", now)
+            bulk_proposals.withdraw_releases(tx, context.cipher, [safety_stop.id], "", now)
             events.add_event(tx, now, "brake-ok", system="", kind=safety_stop.kind, code=CODE)
             journal.append(tx, context.writer, now, {"act": "mapping.returned", "kind": safety_stop.kind}, [])
 
@@ -123,6 +124,9 @@ def approve(tx: Transaction, context: Context, kinds: list[str], actor: str) -> 
         if safety_stop.code == CODE and safety_stop.kind in approved_kinds
     ]
     safety_stops.release(tx, active_safety_stops, actor, now)
+    bulk_proposals.withdraw_releases(
+        tx, context.cipher, [stop.id for stop in active_safety_stops], actor, now
+    )
     for kind in approved_kinds:
         events.add_event(tx, now, "brake-ok", system="", kind=kind, code=CODE)
         entry = {"act": "mapping.apply", "kind": kind, "to": waiting[kind].hash[:12], "actor": actor}

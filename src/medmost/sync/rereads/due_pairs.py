@@ -1,6 +1,7 @@
 """Plan or read the pairs whose time has come (`store.records.rechecks`).
 
-These are retained slots that have passed, records that wait for a policy and closed pairs with an open task.
+These are retained slots that have passed, records that wait for a policy, closed pairs with an open task and
+the pairs of erased patients.
 """
 
 from __future__ import annotations
@@ -9,6 +10,7 @@ from medmost.domain.record import Side
 from medmost.store.records import rechecks
 from medmost.store.transaction import Transaction
 from medmost.sync.commit import finish
+from medmost.sync.pairs import erased_pairs
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.stored_values import TASK_RECHECK_SECONDS, is_kept_for_task
@@ -32,6 +34,8 @@ def recheck(tx: Transaction, context: Context, entries: list[tuple[int, str]]) -
             continue
         if side:
             work.request_read(row.pair.kind, Side(side), row.pair.side(Side(side)).ref or "")
+        elif erased_pairs.outlasts_erasure(work, row):
+            erased_pairs.delete_if_finished(work, row)
         elif is_kept_for_task(work, row):
             rechecks.add(tx, id_, work.now + TASK_RECHECK_SECONDS)
         else:

@@ -26,6 +26,7 @@ from medmost.systems.http.calls import Call
 from medmost.systems.http.client import FORM_CONTENT_TYPE, HttpClient
 from medmost.systems.http.tokens import TokenVault
 from medmost.systems.http.urls import segment
+from medmost.systems.oauth_errors import standard_code
 from medmost.systems.settings import GosuslugiSettings
 from medmost.systems.signing.signer import Signer
 from medmost.translation import Message
@@ -38,6 +39,7 @@ LOGOUT: Final = "/idp/ext/Logout"
 _ERROR_CODE: Final = re.compile(r"ESIA-\d{6}")
 _DECLINED_BY_USER: Final = "ESIA-007004"
 _UNTRUSTED: Final = "ESIA-007055"
+_DENIED: Final = "access_denied"  # means that the user has declined, but only in the browser's callback
 
 
 class EsiaAccount(msgspec.Struct, frozen=True, kw_only=True):
@@ -160,7 +162,8 @@ class EsiaLogin:
         )
         body = response.object()
         if response.status != 200:
-            raise login_error(str(body.get("error_description", body.get("error", ""))))
+            error = str(body.get("error", ""))
+            raise login_error(str(body.get("error_description", error)), "" if error == _DENIED else error)
         if body.get("state") != state:
             raise invalid_response_error(
                 Side.GOSUSLUGI, _("the `state` in the token response does not match the request")
@@ -201,10 +204,10 @@ class EsiaLogin:
 def login_error(description: str, oauth_error: str = "") -> Refused:
     """Convert an ЕСИА error description to an error message for the citizen."""
     match = _ERROR_CODE.search(description)
-    code = match[0] if match else "error"
+    code = match[0] if match else standard_code(oauth_error) or "error"
     if code == _UNTRUSTED:
         return unverified_account_error(code)
-    if code == _DECLINED_BY_USER or (match is None and oauth_error == "access_denied"):
+    if code == _DECLINED_BY_USER or (match is None and oauth_error == _DENIED):
         message = _("You did not allow Gosuslugi to share your data")
         return Refused("MM-LINK-DECLINED", message, said=code, reason="")
     message = _("Gosuslugi did not confirm the login ({code})").format(code=code)

@@ -66,6 +66,16 @@
     if (customValueOption) customValueOption.checked = true;
   });
 
+  // Enter or a shortcut can select a button inside a closed dialog. Open the dialog instead, because it has a warning.
+  document.addEventListener("submit", (event) => {
+    const submitter = event.submitter ?? event.target.querySelector("button:not([type=button])");
+    const dialog = submitter?.closest(".popover-dialog:not(:popover-open)");
+    if (!dialog || event.target.querySelector(":popover-open")) return;
+    event.preventDefault();
+    event.stopPropagation();
+    dialog.showPopover();
+  }, true);
+
   // Remove a temporary element, such as an undo button, when it expires.
   for (const element of document.querySelectorAll("[data-expires-in-seconds]")) {
     setTimeout(() => element.remove(), element.dataset.expiresInSeconds * 1000);

@@ -86,7 +86,7 @@
     if (form.dataset.pending) return;
     form.dataset.pending = "1";
     try {
-      if (form.getAttribute("action") === "/sign-out" && !(await fetchSession())) { location.assign("/sign-in"); return; }
+      if (form.getAttribute("action") === "/sign-out" && !(await fetchSession())) { location.assign("/sign-in/openid/leave"); return; }
       if (!(await ensureSession("sensitive" in form.dataset))) return;
       approvedForm = form;
       if (submitter) submitter.click(); // htmx reads the button's name and value from the click event

@@ -65,6 +65,12 @@ EXPECTED = {
         "disputed": (NOTHING, NOTHING),
     },
 }
+# What the citizen is warned of, because the channel cannot withdraw a document: wrong copies, listed records.
+WARNED = {
+    ("remd-186", "moved"): (1, 0),
+    ("remd-186", "deleted"): (1, 0),
+    ("remd-75", "cancelled"): (0, 1),
+}
 
 
 def shown(statuses: list[Any]) -> str:
@@ -156,6 +162,10 @@ async def test_channel_and_page_follow_an_event_and_its_undoing(
             listed = (await pages.policy_history(anna, 0, "ru")).flowed
             return await channel.shows(), shown([record.fields.get("status") for record in listed])
 
+        async def warned() -> tuple[int, int]:
+            (copies,) = await pages.misleading(anna, await pages.choices(anna))
+            return len(copies.wrong), copies.differing
+
         assert await seen() == (SHOWN, SHOWN)
         (ref,) = env.emias.refs(channel.kind)
         original = env.emias.doc(channel.kind, ref)
@@ -167,6 +177,7 @@ async def test_channel_and_page_follow_an_event_and_its_undoing(
         else:
             env.emias.edit(channel.kind, ref, **EDITS[event])
         assert await seen() == EXPECTED[name][event]
+        assert await warned() == WARNED.get((name, event), (0, 0))
 
         if event == "disputed":
             decision = DecideReport(report, False, "Проверено", actor="olga")
@@ -175,6 +186,8 @@ async def test_channel_and_page_follow_an_event_and_its_undoing(
             env.emias.put(channel.kind, original, ref)
         # A visit that is moved back is a new record, and the hub accepts none.
         assert await seen() == (CANCELLED if (name, event) == ("fer", "moved") else SHOWN, SHOWN)
+        # The record that was moved back has a new document, and the old one still awaits its withdrawal.
+        assert await warned() == ((name, event) == ("remd-186", "moved"), 0)
 
 
 async def test_restricted_booking_is_canceled_only_by_the_citizen(tmp_path: Path) -> None:

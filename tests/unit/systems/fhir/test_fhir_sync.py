@@ -9,6 +9,8 @@ from typing import Any
 import pytest
 
 from medmost.domain.read_purposes import REPAIR
+from medmost.domain.record import Side
+from medmost.features.citizens.links.matching import policy_at
 from medmost.sync.inbound.ingest import ingest_mapped
 from medmost.systems.fhir.identifiers import SNILS
 from medmost.systems.http.transport import HttpRequest
@@ -119,9 +121,12 @@ async def test_merge_into_the_original_ends_the_hold_of_a_duplicate(tmp_path: Pa
         clinic.put(second)
         copies = await gosuslugi_docs(app, "policy")
         assert "ambiguous" in await app.states("policy")
+        assert await policy_at(app.context, app.database, app.systems[Side.EMIAS], POLICY) is None
         clinic.put(second | {"active": False, "link": [{"type": "replaced-by", "other": ref("Patient/p")}]})
         assert await gosuslugi_docs(app, "policy") == copies
         assert ("ambiguous" in await app.states("policy")) != is_same_person
+        card = await policy_at(app.context, app.database, app.systems[Side.EMIAS], POLICY)
+        assert (card and card["status"]) == ("active" if is_same_person else None)  # the card to link
         if is_same_person:
             clinic.put(report(subject=ref("Patient/second")))
             assert len(await gosuslugi_docs(app, "result")) == 1

@@ -40,6 +40,7 @@ TITLES = {
     "registered_documents": _("files of registered documents"),
     "other_documents": _("files of rejected or unconfirmed documents"),
     "webhook_ids": _("IDs of received webhooks"),
+    "link_attempts": _("failed attempts to link a policy"),
     "troubles": _("incidents for the shift report"),
     "bookings": _("bookings from Gosuslugi"),
     "ended_records": _("expired records"),

@@ -19,6 +19,7 @@ class ErasureCertificate(msgspec.Struct, kw_only=True):
         open_copies: Backups made before this time still expose the patient's data.
         clear_from: The date from which no other backup exposes the data.
         history: Journal entries, oldest first.
+        wrong_copies: The copies that Gosuslugi must still stop displaying.
     """
 
     id: str
@@ -34,6 +35,7 @@ class ErasureCertificate(msgspec.Struct, kw_only=True):
     open_copies: datetime | None
     clear_from: datetime
     history: list[str]
+    wrong_copies: list[str] = []
 
 
 def render_certificate(certificate: ErasureCertificate) -> str:
@@ -66,6 +68,12 @@ def render_certificate(certificate: ErasureCertificate) -> str:
             "расшифровываются действовавшим тогда ключом шифрования без ключа пациента: "
             "уничтожьте эти копии или этот ключ. Уничтожено: ______________________________"
         )
+    if certificate.wrong_copies:
+        lines += [
+            "",
+            "Неверные копии на Госуслугах. До их удаления хранятся только их номера и поликлиника:",
+            *(f"  {copy}" for copy in certificate.wrong_copies),
+        ]
     lines += [
         "",
         "Хранится по закону:",
@@ -74,9 +82,13 @@ def render_certificate(certificate: ErasureCertificate) -> str:
         "  номера полиса и от СНИЛС с датой рождения, сделанного ключом шифрования базы. Ключ хранит",
         "  оператор; без ключа по отметке нельзя узнать, о ком она;",
         "  такие же отметки номеров документов, отправленных в РЭМД, чтобы сверка не считала их чужими;",
+        "  такие же отметки записей, которые субъект назвал чужими, чтобы не опубликовать их снова;",
         "  идентификаторы записей субъекта в ЕМИАС и на Госуслугах, без содержимого записей, чтобы",
         "  возобновить синхронизацию после нового согласия. Они зашифрованы ключом, производным от номера",
         "  полиса; для расшифровки нужны и ключ шифрования базы, и номер полиса;",
+        "  до конца дня каждого предстоящего приёма, в том числе нового: его идентификаторы, время начала",
+        "  и хеши полиса и слота, чтобы передать отмену и отклонить запись, которой нет в поликлинике.",
+        "  В это время для расшифровки идентификаторов достаточно ключа шифрования базы;",
         "  медицинские документы в ЕМИАС и на Госуслугах: ими распоряжаются операторы этих систем.",
         "",
         "СОГЛАСИЯ",

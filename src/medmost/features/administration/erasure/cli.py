@@ -8,7 +8,8 @@ from typing import Annotated
 import typer
 
 from medmost.features.administration.erasure.schemas import ErasedPerson, ErasePerson
-from medmost.terminal.execute import run_and_print
+from medmost.features.administration.erasure.warnings import BOOKING_ENDS, wrong_copies_warning
+from medmost.terminal.execute import ask_in_terminal, run_and_print
 from medmost.terminal.options import Config, Json
 from medmost.terminal.output import print_localized
 from medmost.translation import gettext as _
@@ -26,6 +27,7 @@ def erase(
     The command writes an erasure certificate with an extract from the audit log.
     """
     request = ErasePerson(policy=policy, file=str(act.resolve()), reason=reason)
+    ask_in_terminal(config, request, json)
     run_and_print(config, request, json, show)
 
 
@@ -41,6 +43,9 @@ def show(erased: ErasedPerson) -> None:
             ),
             style="bold",
         )
+    print_localized(BOOKING_ENDS)
+    if erased.wrong_copies:
+        print_localized(wrong_copies_warning(erased.wrong_copies), style="bold")
     if erased.remaining_cards:
         message = _(
             "Policies with the same SNILS remain, because they are held or have other details: pairs {ids}. "

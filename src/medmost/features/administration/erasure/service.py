@@ -14,27 +14,103 @@ import msgspec
 import orjson
 
 from medmost.app import App
+from medmost.domain.erasure import booked_until, has_wrong_copy
 from medmost.domain.errors import Fatal, MedmostError, NotFound
 from medmost.domain.record import BOTH, POLICY
 from medmost.domain.values import parse
+from medmost.domain.values.moscow_time import MOSCOW
 from medmost.features.administration.erasure.certificate import ErasureCertificate, render_certificate
-from medmost.features.administration.erasure.schemas import ErasedPerson, ErasePerson, ShowErasureCertificate
-from medmost.features.administration.erasure.scope import scope_of
+from medmost.features.administration.erasure.schemas import (
+    ErasedPerson,
+    ErasePerson,
+    ErasureLine,
+    ErasurePage,
+    ListErasures,
+    ShowErasureCertificate,
+)
+from medmost.features.administration.erasure.scope import Scope, scope_of
+from medmost.features.administration.erasure.warnings import (
+    BOOKING_ENDS,
+    visits_warning,
+    wrong_copies_warning,
+)
 from medmost.features.common.service import kind_title
 from medmost.features.reconciliation.audit.scratch_db import DIGEST_CACHE_FILE
 from medmost.files.access import inherit_owner, make_directory, reason
 from medmost.mapping import cache
+from medmost.operations.effects import Effect, Loss
 from medmost.store import erasure
 from medmost.store.history import journal
 from medmost.store.records import ended_consents, links, pairs
 from medmost.store.recovery_files import ErasureEntry
-from medmost.store.transaction import Transaction
+from medmost.store.transaction import Transaction, lock_exclusive
+from medmost.sync.engine.erasure import Unfinished, erase, find_unfinished
 from medmost.translation import gettext as _
 
 _CERTIFICATE_ID: Final = re.compile(r"[\w-]{1,100}", re.ASCII)
 COPIES_DAYS: Final = 30
 """The maximum retention period, in days, for copies of the patient key file."""
 MAX_HISTORY_ENTRIES: Final = 100_000
+ERASURES_PER_PAGE: Final = 50
+
+
+class AlreadyErased(Fatal):
+    """The response to a repeated erasure. `certificate` is the number of the earlier one's certificate."""
+
+    def __init__(self, certificate: str) -> None:
+        message = _("this patient's data has already been erased; see certificate {id}")
+        super().__init__("MM-ERASE-NOBODY", message.format(id=certificate))
+        self.certificate = certificate
+
+
+def erasure_effect(tx: Transaction, app: App, request: ErasePerson) -> Effect:
+    """Describe an erasure. The digest covers only the patient, so that no new record can delay it."""
+    number = parse.policy_number(request.policy) or request.policy
+    scope, known = _find_patient(tx, app, number)
+    unfinished = find_unfinished(tx, app.context, scope.numbers)
+    starts = sorted(
+        booked_until(row.pair, app.context.declared_kind(row.pair.kind)) for row in unfinished.visits
+    )
+    times = [f"{datetime.fromtimestamp(start, MOSCOW):%d.%m.%Y %H:%M}" for start in starts]
+    return Effect(
+        targets=tuple(f"patient {app.context.cipher.erasure_marker(index)}" for index in scope.numbers),
+        losses=(
+            Loss("visits", visits_warning(times)),
+            Loss("booking", BOOKING_ENDS),
+            Loss("copies", wrong_copies_warning(_wrong_copies(app, unfinished))),
+        ),
+        summary=_("Destroys all data about this patient for good: {name}, policy {number}.").format(
+            name=_name(tx, app, known) or "–", number=number
+        ),
+    )
+
+
+def _find_patient(tx: Transaction, app: App, number: str) -> tuple[Scope, dict[int, str]]:
+    """Return the patient's numbers and the kind of each pair. Raise Fatal if there is nothing to erase."""
+    cipher = app.context.cipher
+    scope = scope_of(tx, app.context, number)
+    known = erasure.pairs_of(tx, scope.numbers) | dict.fromkeys(scope.deleted_cards, POLICY)
+    if POLICY not in known.values() and not links.all_for_patients(tx, cipher, scope.numbers):
+        # The pairs that outlast an erasure have no values.
+        if earlier := erasure.latest_id(tx, cipher, links.patient_index(cipher, number)):
+            raise AlreadyErased(earlier)
+        if not known:
+            raise Fatal("MM-ERASE-NOBODY", _("no patient with this policy number was found"))
+    return scope, known
+
+
+def _wrong_copies(app: App, unfinished: Unfinished) -> list[str]:
+    """Name each wrong copy by its РЭМД numbers, or else by its ID at Gosuslugi."""
+    now = app.context.clock.now()
+    names = [
+        ", ".join(entry.number or entry.uid for entry in copy.documents) or copy.ref
+        for copy in unfinished.wrong_copies.values()
+    ]
+    return names + [
+        row.pair.gosuslugi.ref or ""
+        for row in unfinished.visits
+        if has_wrong_copy(row.pair, app.context.declared_kind(row.pair.kind), row.state, row.behind, now)
+    ]
 
 
 async def erase_person(app: App, request: ErasePerson) -> ErasedPerson:
@@ -46,19 +122,14 @@ async def erase_person(app: App, request: ErasePerson) -> ErasedPerson:
         Fatal: MM-ERASE-NOBODY if no patient has this number, or MM-ERASE-ACT if the certificate cannot be
             written. MM-KEY-READONLY if the patient's key cannot be removed from the key file.
     """
-    number = parse.policy_number(request.policy)
-    actor = request.actor
-    certificate = await app.database.read(
-        lambda tx: _build_certificate(tx, app, number or request.policy, actor)
-    )
-    certificate.reason = request.reason
+    certificate = await app.database.read(lambda tx: _build_certificate(tx, app, request))
     key_file = app.context.cipher.patient_key_file
     if key_file is not None:
         await asyncio.to_thread(key_file.check_writable)
     files = [_certificate_path(app, certificate.id), *([Path(request.file)] if request.file else [])]
     _create_certificates(files, render_certificate(certificate))
     try:
-        entry, erased, remaining = await app.database.write(lambda tx: _erase(tx, app, certificate, actor))
+        entry, erased, remaining = await app.database.write(lambda tx: _erase(tx, app, certificate, request))
     except MedmostError:
         _delete(files)  # nothing was erased
         raise
@@ -75,7 +146,25 @@ async def erase_person(app: App, request: ErasePerson) -> ErasedPerson:
         raise key_file.unsaved
     before = certificate.open_copies.isoformat(timespec="minutes") if certificate.open_copies else None
     clear_from = certificate.clear_from.date().isoformat()
-    return ErasedPerson(str(files[-1]), certificate.id, certificate.records, clear_from, before, remaining)
+    return ErasedPerson(
+        str(files[-1]),
+        certificate.id,
+        certificate.records,
+        clear_from,
+        before,
+        remaining,
+        certificate.wrong_copies,
+    )
+
+
+async def list_erasures(app: App, request: ListErasures) -> ErasurePage:
+    rows = await app.database.read(lambda tx: erasure.page(tx, request.before, ERASURES_PER_PAGE + 1))
+    shown = rows[:ERASURES_PER_PAGE]
+    lines = [
+        ErasureLine(id_, datetime.fromtimestamp(at, UTC).isoformat(timespec="seconds"), actor)
+        for id_, at, actor in sorted(shown, key=lambda row: -row[1])
+    ]
+    return ErasurePage(lines, shown[-1][0] if len(rows) > len(shown) else None)
 
 
 async def show_erasure_certificate(app: App, request: ShowErasureCertificate) -> str:
@@ -119,15 +208,14 @@ def _delete(files: list[Path]) -> None:
         file.unlink()
 
 
-def _build_certificate(tx: Transaction, app: App, number: str, actor: str) -> ErasureCertificate:
+def _build_certificate(tx: Transaction, app: App, request: ErasePerson) -> ErasureCertificate:
     """Collect the data for the certificate before the erasure makes it unreadable."""
     cipher = app.context.cipher
     now = app.context.clock.now()
-    patients, deleted_cards, __ = scope_of(tx, app.context, number)
-    known = erasure.pairs_of(tx, patients) | dict.fromkeys(deleted_cards, POLICY)
-    consents = links.all_for_patients(tx, cipher, patients)
-    if not known and not consents:
-        raise Fatal("MM-ERASE-NOBODY", _("no patient with this policy number was found"))
+    erasure_effect(tx, app, request).check(request.seen)  # no certificate is written without a confirmation
+    number = parse.policy_number(request.policy) or request.policy
+    scope, known = _find_patient(tx, app, number)
+    consents = links.all_for_patients(tx, cipher, scope.numbers)
     history = sorted(
         {entry for pair in known for entry in journal.pair_history(tx, pair, MAX_HISTORY_ENTRIES)}, key=_at
     )
@@ -135,10 +223,11 @@ def _build_certificate(tx: Transaction, app: App, number: str, actor: str) -> Er
     return ErasureCertificate(
         id=f"{datetime.fromtimestamp(now, UTC):%Y%m%d}-{app.context.new_correlation_id()}",
         at=datetime.fromtimestamp(now, UTC),
-        actor=actor,
+        actor=request.actor,
+        reason=request.reason,
         system=f"medmost ({app.config.environment.name})",
         operator=app.config.legal.operator,
-        person=_name(tx, app, [id_ for id_, kind in known.items() if kind == POLICY]),
+        person=_name(tx, app, known),
         policy=number,
         records={
             kind_title(app, kind)["ru"]: count for kind, count in sorted(Counter(known.values()).items())
@@ -148,6 +237,7 @@ def _build_certificate(tx: Transaction, app: App, number: str, actor: str) -> Er
         open_copies=datetime.fromtimestamp(now if since is None else since, UTC) if since != 0.0 else None,
         clear_from=datetime.fromtimestamp(now, UTC) + timedelta(days=COPIES_DAYS),
         history=history,
+        wrong_copies=_wrong_copies(app, find_unfinished(tx, app.context, scope.numbers)),
     )
 
 
@@ -155,8 +245,9 @@ def _at(entry: str) -> float:
     return float(orjson.loads(entry)["at"])
 
 
-def _name(tx: Transaction, app: App, policies: list[int]) -> str:
+def _name(tx: Transaction, app: App, kinds: dict[int, str]) -> str:
     """Return the patient's name, or an empty string if it is unknown."""
+    policies = [id_ for id_, kind in kinds.items() if kind == POLICY]
     for row in pairs.by_ids(tx, app.context.cipher, policies).values():
         for side in BOTH:
             fields = row.pair.side(side).current or {}
@@ -169,22 +260,25 @@ def _name(tx: Transaction, app: App, policies: list[int]) -> str:
 
 
 def _erase(
-    tx: Transaction, app: App, certificate: ErasureCertificate, actor: str
+    tx: Transaction, app: App, certificate: ErasureCertificate, request: ErasePerson
 ) -> tuple[str, ErasureEntry, list[int]]:
     """Erase the patient. Return the journal entry, the entry for the recovery log and the remaining cards."""
     cipher = app.context.cipher
     now = app.context.clock.now()
+    actor = request.actor
+    lock_exclusive(tx)
+    request.confirm(erasure_effect(tx, app, request))
     patients, deleted_cards, remaining_cards = scope_of(tx, app.context, certificate.policy)
     ids = [*erasure.pairs_of(tx, patients), *deleted_cards]
     consent_marks = ended_consents.erasure_marks(tx, cipher, patients)
     ended_consents.add(tx, consent_marks, now)
-    marks = erasure.erase(tx, cipher, patients, name=certificate.id, at=now, by=actor)
+    marks, wrong_copies = erase(tx, app.context, patients, name=certificate.id, at=now, by=actor)
     erasure.delete_pairs(tx, deleted_cards)
     app.context.pending_pairs.pop(ids)  # also remove the pairs from memory
     cache.clear_caches()
     entry = {"act": "person.erase", "actor": actor, "erasure": certificate.id, "records": len(ids)}
     journal.append(tx, app.context.writer, now, entry, ids)
-    logged = ErasureEntry(certificate.id, now, actor, marks, tuple(consent_marks))
+    logged = ErasureEntry(certificate.id, now, actor, marks, tuple(consent_marks), wrong_copies)
     return journal.newest(tx, act="person.erase", limit=1)[0], logged, remaining_cards
 
 

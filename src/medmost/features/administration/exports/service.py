@@ -41,6 +41,13 @@ from medmost.translation import gettext as _
 
 MAX_ROWS: Final = 100_000
 BATCH_SIZE: Final = 1000
+_PAPER_COLUMNS: Final = {
+    "consent": "text",
+    "signed_on": "signed_on",
+    "last_day": "last_day",
+    "until_age": "until_age",
+}
+"""The columns that come from a link's paper consent, and its field for each."""
 LISTS: Final[dict[str, tuple[type[Request[Any]], Callable[[App, Any], Awaitable[Any]], tuple[str, ...]]]] = {
     "conflicts": (
         ListConflictPage,
@@ -55,7 +62,7 @@ LISTS: Final[dict[str, tuple[type[Request[Any]], Callable[[App, Any], Awaitable[
         list_corrections,
         ("id", "kind", "key", "correct_at", "fields", "organization", "since"),
     ),
-    "links": (ListLinks, list_links, ("id", "state", "policy_number", "created_at")),
+    "links": (ListLinks, list_links, ("id", "state", "policy_number", "created_at", *_PAPER_COLUMNS)),
     "users": (ListUsers, list_users, ("name", "role", "since", "by", "disabled")),
 }
 """The request type, handler and columns of each list."""
@@ -182,7 +189,7 @@ def _journal_filters(query: dict[str, Any]) -> dict[str, Any]:
 def _cell(row: dict[str, Any], name: str, columns: tuple[str, ...]) -> Any:
     if name == "more":
         return _json({key: value for key, value in row.items() if key not in columns})
-    value = row.get(name)
+    value = row.get("paper", {}).get(_PAPER_COLUMNS[name]) if name in _PAPER_COLUMNS else row.get(name)
     if name == "fields" and isinstance(value, list):
         return ", ".join(row["titles"].get(field, {}).get("ru", field) for field in value)
     if name in _TIMES and isinstance(value, int | float):

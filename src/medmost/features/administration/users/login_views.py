@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from typing import Any, Final
 from urllib.parse import urlencode
 
@@ -16,6 +17,7 @@ from medmost.auth.sessions import MAX_SESSION_SECONDS
 from medmost.domain.errors import Fatal, MedmostError, Refused
 from medmost.i18n.labels import Label
 from medmost.translation import gettext as _
+from medmost.web.cookies import LOGOUT_MEMORY_SECONDS, BrowserCookie
 from medmost.web.guards import (
     WebRequest,
     client_address,
@@ -32,8 +34,11 @@ from medmost.web.rendering import page, render_screen
 _WRONG_CREDENTIALS: Final = Label("Incorrect name or password.")
 _CLEAR_SITE_DATA: Final = {"clear-site-data": '"cache", "storage"'}
 """A header that makes the browser clear its cached pages and storage."""
-OPENID: Final = "medmost_openid"
-"""The cookie that tracks an OpenID sign-in in progress. Over HTTPS, it has the `__Host-` prefix."""
+_ATTEMPT: Final = BrowserCookie("medmost_openid", int(ATTEMPT_TTL_SECONDS))
+"""The cookie that tracks an OpenID sign-in in progress."""
+_USES_PROVIDER: Final = BrowserCookie("medmost_provider", LOGOUT_MEMORY_SECONDS)
+"""The cookie of a browser that may have a session at the provider."""
+_LOGGED_OUT_AT: Final = BrowserCookie("medmost_logout", LOGOUT_MEMORY_SECONDS)
 
 
 def _render_form(
@@ -44,6 +49,7 @@ def _render_form(
     name: str = "",
     error_message: str = "",
     status_code: int = 200,
+    offers_sign_out: bool = False,
 ) -> Response[str]:
     return page(
         "sign_in.html",
@@ -53,6 +59,7 @@ def _render_form(
         error=error_message,
         name=name,
         support=ports.support,
+        offers_sign_out=offers_sign_out,
         has_provider=ports.provider is not None,
         has_passkeys=ports.auth.passkeys.is_supported,
     )
@@ -123,13 +130,36 @@ async def session(request: WebRequest) -> dict[str, Any]:
 
 
 @post("/sign-out", include_in_schema=False, opt=OWN)
-async def sign_out(request: WebRequest, ports: Ports) -> Redirect:
+async def sign_out(request: WebRequest, ports: Ports) -> Response[Any]:
     user = optional_user(request)
     if user is not None:
         await ports.auth.sign_out(user)
-    return Redirect(
-        "/sign-in", status_code=303, cookies=[session_cookie(ports, "")], headers=_CLEAR_SITE_DATA
-    )
+    response = await _leave_provider(request, ports)
+    response.set_cookie(session_cookie(ports, ""))
+    response.headers.update(_CLEAR_SITE_DATA)
+    return response
+
+
+@get("/sign-in/openid/leave", include_in_schema=False, opt=OPEN)
+async def leave_provider(request: WebRequest, ports: Ports) -> Response[Any]:
+    """Sign out at the provider, if the console's session has expired or the sign-in was rejected."""
+    if not same_origin(request) or await _current_user(request, ports) is not None:
+        return Redirect("/sign-in", status_code=303)
+    return await _leave_provider(request, ports)
+
+
+async def _leave_provider(request: WebRequest, ports: ConsolePorts) -> Response[Any]:
+    """Send the browser to the provider's logout if it has signed in there, or else to the sign-in page.
+
+    The page refreshes to that URL, because the content security policy does not let a form redirect to it.
+    """
+    if ports.provider is None or not _USES_PROVIDER.read(request):
+        return Redirect("/sign-in", status_code=303)
+    logout_url, now = await ports.provider.logout()
+    response = page("signed_out.html", page_language(request), logout_url=logout_url)
+    response.set_cookie(_USES_PROVIDER.set(request, ""))
+    response.set_cookie(_LOGGED_OUT_AT.set(request, str(math.ceil(now))))
+    return response
 
 
 # ---------------------------------------------------------------- reauthentication
@@ -174,8 +204,14 @@ async def openid(request: WebRequest, ports: Ports) -> Redirect:
     next_url = safe_redirect_target(request.query_params.get("next", "/"))
     if not same_origin(request):
         return Redirect(f"/sign-in?{urlencode({'next': next_url})}", status_code=303)
-    cookie, authorization_url = await provider.start_login(next_url, again=user is not None)
-    return Redirect(authorization_url, status_code=303, cookies=[_openid_cookie(ports, cookie)])
+    cookie, authorization_url = await provider.start_login(
+        next_url, again=user is not None, logged_out_at=_LOGGED_OUT_AT.read_time(request)
+    )
+    return Redirect(
+        authorization_url,
+        status_code=303,
+        cookies=[_ATTEMPT.set(request, cookie), _USES_PROVIDER.set(request, "1")],
+    )
 
 
 @get("/sign-in/openid/return", include_in_schema=False, opt=OPEN)
@@ -183,11 +219,9 @@ async def openid_return(request: WebRequest, ports: Ports) -> Response[str] | Re
     """Handle the provider's callback. Sign the user in, or display the reason for the rejection."""
     provider = _provider(ports)
     query = request.query_params
-    expired_cookie = _openid_cookie(ports, "")
+    expired_cookie = _ATTEMPT.set(request, "")
     try:
-        attempt = provider.read_attempt(
-            request.cookies.get(_openid_cookie(ports, "").key, ""), query.get("state", "")
-        )
+        attempt = provider.read_attempt(_ATTEMPT.read(request), query.get("state", ""))
         if not query.get("code"):
             raise Refused("MM-OPENID-DECLINED", _("the sign-in was canceled"))
         identity = await provider.fetch_user(attempt, query["code"])
@@ -205,9 +239,11 @@ async def openid_return(request: WebRequest, ports: Ports) -> Response[str] | Re
             "/",
             error_message=error_message,
             status_code=403 if isinstance(error, Refused) else 503,
+            offers_sign_out=await _current_user(request, ports) is None,
         )
     destination = await _destination(ports, token, attempt.back)
-    return Redirect(destination, status_code=303, cookies=[expired_cookie, session_cookie(ports, token)])
+    cookies = [expired_cookie, session_cookie(ports, token), _LOGGED_OUT_AT.set(request, "")]
+    return Redirect(destination, status_code=303, cookies=cookies)
 
 
 def _provider(ports: ConsolePorts) -> Provider:
@@ -219,18 +255,3 @@ def _provider(ports: ConsolePorts) -> Provider:
 async def _current_user(request: WebRequest, ports: ConsolePorts) -> SignedInUser | None:
     token = request.cookies.get(ports.auth.cookie)
     return await ports.auth.authenticate(token) if token else None
-
-
-def _openid_cookie(ports: ConsolePorts, value: str) -> Cookie:
-    """Return the OpenID state cookie. It uses `lax` so that it is sent with the provider's redirect."""
-    name = f"__Host-{OPENID}" if ports.auth.secure else OPENID
-    secure = ports.auth.secure
-    return Cookie(
-        name,
-        value=value,
-        path="/",
-        httponly=True,
-        secure=secure,
-        samesite="lax",
-        max_age=int(ATTEMPT_TTL_SECONDS) if value else 0,
-    )

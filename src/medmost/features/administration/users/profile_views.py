@@ -27,10 +27,14 @@ async def _render_page(
     ports: ConsolePorts,
     error: MedmostError | None = None,
     recovery_codes: list[str] | None = None,
+    secret: str = "",
 ) -> Response[str]:
-    """Render the profile page. `recovery_codes` are displayed only once."""
+    """Render the profile page. `recovery_codes` are displayed only once.
+
+    `secret` is the key of a refused form. It stays on the page, because the user's app has it already.
+    """
     user = current_user(request)
-    secret = second_factor.new_secret()
+    secret = second_factor.new_secret(secret)
     factor = await ports.auth.get_second_factor(user)
     return render_screen(
         request,
@@ -40,7 +44,8 @@ async def _render_page(
         secret=" ".join(re.findall("....", secret)),
         provisioning_uri=second_factor.provisioning_uri(secret, user.name),
         has_authenticator=bool(factor.secret),
-        passkeys=[key.name for key in factor.passkeys],
+        authenticator_effect=second_factor.authenticator_effect(factor),
+        passkeys=[(key, second_factor.passkey_removal_effect(factor, key.id)) for key in factor.passkeys],
     )
 
 
@@ -77,16 +82,19 @@ async def password(request: WebRequest, ports: Ports) -> Response[str] | Redirec
 
 
 @post("/own/code", include_in_schema=False, opt=OWN | {"sensitive": True}, status_code=200)
-async def code(request: WebRequest, ports: Ports) -> Response[str]:
+async def code(request: WebRequest, ports: Ports) -> Response[str] | Redirect:
     """Enable authenticator app codes for the account, after verifying a code from the app."""
     user = _require_local_user(request)
     form = await request.form()
+    secret = str(form.get("secret", ""))
     try:
         recovery_codes = await ports.auth.enable_totp(
-            user, str(form.get("secret", "")), str(form.get("code", ""))
+            user, secret, str(form.get("code", "")), form.get("seen")
         )
     except Fatal as error:
-        return await _render_page(request, ports, error)
+        return await _render_page(request, ports, error, secret=secret)
+    if not recovery_codes:
+        return Redirect("/own?said=nothing", status_code=303)
     return await _render_page(request, ports, recovery_codes=recovery_codes)
 
 
@@ -111,18 +119,18 @@ async def passkey(request: WebRequest, ports: Ports) -> Response[str] | Redirect
         return await _render_page(request, ports, error)
     if recovery_codes:
         return await _render_page(request, ports, recovery_codes=recovery_codes)
-    return Redirect("/own?said=passkey", status_code=303)
+    return Redirect(f"/own?said={'nothing' if recovery_codes is None else 'passkey'}", status_code=303)
 
 
-@post("/own/passkey/remove", include_in_schema=False, opt=OWN | {"sensitive": True}, status_code=303)
-async def remove_passkey(request: WebRequest, ports: Ports) -> Redirect:
+@post("/own/passkey/remove", include_in_schema=False, opt=OWN | {"sensitive": True}, status_code=200)
+async def remove_passkey(request: WebRequest, ports: Ports) -> Response[str] | Redirect:
     user = _require_local_user(request)
     form = await request.form()
-    index = str(form.get("place", ""))
-    if not (index.isascii() and index.isdigit()):
-        raise ClientException
-    await ports.auth.remove_passkey(user, int(index))
-    return Redirect("/own?said=passkey_removed", status_code=303)
+    try:
+        is_removed = await ports.auth.remove_passkey(user, str(form.get("id", "")), form.get("seen"))
+    except Fatal as error:
+        return await _render_page(request, ports, error)
+    return Redirect(f"/own?said={'passkey_removed' if is_removed else 'nothing'}", status_code=303)
 
 
 @post("/own/sessions", include_in_schema=False, opt=OWN, status_code=303)

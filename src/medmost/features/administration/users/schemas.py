@@ -63,6 +63,7 @@ class SetRole(WriteOperation[dict[str, str]]):
     role: str
     snils: str = ""  # required for a doctor
     organization: str = ""  # an OID, or `all` to lift the limit; if empty, the limit is unchanged
+    is_new: bool = False  # only prepare an account for OpenID, and refuse a name that exists
 
 
 @operation("user.disable", Right.USERS)

@@ -23,13 +23,40 @@ from medmost.features.administration.users.schemas import (
     SetPassword,
     SetRole,
 )
+from medmost.operations.effects import Effect, Loss
 from medmost.store.history import clinic_activity, journal
 from medmost.store.records import pairs
-from medmost.store.transaction import Transaction
+from medmost.store.transaction import Transaction, lock_exclusive
 from medmost.translation import gettext as _
 
 NAME = re.compile(r"[a-z][a-z0-9._-]{1,31}")
 MAX_LOGIN_LENGTH = 256
+
+
+def account_effect(
+    tx: Transaction, app: App, request: SetRole | SetPassword | ResetSecondFactor | DisableUser
+) -> Effect:
+    """Return the part of an account that a request replaces. Only `SetRole` accepts an unknown user."""
+    name = request.name
+    account = accounts.by_name(tx, name)
+    if isinstance(request, SetRole):
+        return Effect((f"role {name} {account.role} {account.organization}" if account else "new account",))
+    if account is None:
+        raise _unknown_user(name)
+    if isinstance(request, DisableUser):
+        is_done = request.enable == (account.disabled_at is None)
+        return Effect(() if is_done else (f"access {name} {account.disabled_at}",))
+    if isinstance(request, SetPassword):
+        _require_local_account(tx, name)
+        secret = account.password
+        loss = Loss("password", _("The current password stops working, and the user's sessions end."))
+    elif account.second_factor is None and not request.from_cli:  # a command still ends the sessions
+        return Effect()
+    else:
+        secret = repr(account.second_factor)
+        text = _("The user's authenticator key, passkeys and recovery codes are deleted. The sessions end.")
+        loss = Loss("second factor", text)
+    return Effect((f"secret {name} {app.context.cipher.blind('account', secret).hex()}",), losses=(loss,))
 
 
 async def add_user(app: App, request: AddUser) -> dict[str, str]:
@@ -58,7 +85,7 @@ async def add_user(app: App, request: AddUser) -> dict[str, str]:
 
     def write(tx: Transaction) -> None:
         if not accounts.add(tx, account):
-            raise Fatal("MM-USER-TAKEN", _("the name {name} is taken").format(name=name))
+            raise _name_taken(name)
         _write_journal_entry(tx, app, "user.add", request.actor, user=name, role=role.value)
 
     await app.database.write(write)
@@ -71,9 +98,8 @@ async def set_password(app: App, request: SetPassword) -> dict[str, str]:
     password_hash = await passwords.hash_password(await passwords.check_strength(request.password, name))
 
     def write(tx: Transaction) -> None:
-        _require_local_account(tx, name)
-        if not accounts.set_password(tx, name, password_hash):
-            raise _unknown_user(name)
+        request.confirm(account_effect(tx, app, request))
+        accounts.set_password(tx, name, password_hash)
         _write_journal_entry(tx, app, "user.passwd", request.actor, user=name)
 
     await app.database.write(write)
@@ -87,8 +113,9 @@ async def reset_second_factor(app: App, request: ResetSecondFactor) -> dict[str,
     """
 
     def write(tx: Transaction) -> None:
-        if not accounts.set_second_factor(tx, request.name, None):
-            raise _unknown_user(request.name)
+        if not request.confirm(account_effect(tx, app, request)):
+            return
+        accounts.set_second_factor(tx, request.name, None)
         accounts.end_sessions(tx, request.name)
         _write_journal_entry(tx, app, "user.forget-code", request.actor, user=request.name)
 
@@ -107,8 +134,21 @@ async def set_role(app: App, request: SetRole) -> dict[str, str]:
     only_restricts = bool(organization) and snils is None  # a SNILS gives access to documents
     is_login = 0 < len(request.name.strip()) <= MAX_LOGIN_LENGTH and request.name.isprintable()
 
+    def is_unchanged(account: accounts.UserAccount) -> bool:
+        stored, entered = (
+            value and app.context.cipher.decrypt("account", account.name, None, value)
+            for value in (account.snils, snils)
+        )
+        return account.role == role and organization in (None, account.organization) and stored == entered
+
     def write(tx: Transaction) -> accounts.UserAccount:
         account = accounts.by_name(tx, request.name)
+        if account is not None and is_unchanged(account):
+            request.confirm(Effect())
+            return account
+        if account is not None and request.is_new:
+            raise _name_taken(account.name)
+        request.confirm(account_effect(tx, app, request))
         if account is None and only_restricts and is_login and app.config.openid.issuer:
             now = app.context.clock.now()
             account = provider_accounts.prepare(tx, request.name, role, by=request.actor, at=now)
@@ -116,6 +156,7 @@ async def set_role(app: App, request: SetRole) -> dict[str, str]:
             raise _unknown_user(request.name)
         if account.role != role:
             _require_local_account(tx, account.name)
+            _require_another_administrator(tx, account.name)
         accounts.set_role(tx, account, role, snils)
         details = {"user": account.name, "role": role.value}
         if organization is not None:
@@ -154,8 +195,11 @@ async def disable_user(app: App, request: DisableUser) -> dict[str, str]:
         raise Fatal("MM-USER-SELF", _("you cannot disable your own account"))
 
     def write(tx: Transaction) -> None:
-        if not accounts.disable(tx, name, None if enable else app.context.clock.now()):
-            raise _unknown_user(name)
+        if not request.confirm(account_effect(tx, app, request)):
+            return
+        if not enable and not request.from_cli:  # a command must be able to lock out any account
+            _require_another_administrator(tx, name)
+        accounts.disable(tx, name, None if enable else app.context.clock.now())
         _write_journal_entry(tx, app, "user.enable" if enable else "user.disable", request.actor, user=name)
 
     await app.database.write(write)
@@ -205,6 +249,23 @@ def _require_local_account(tx: Transaction, name: str) -> None:
         )
 
 
+def _require_another_administrator(tx: Transaction, name: str) -> None:
+    """Raise `Fatal` (MM-USER-LAST) if this user is the only one who can manage accounts."""
+    lock_exclusive(tx)  # two administrators may demote each other at the same time
+    administrators = [
+        account.name
+        for account in accounts.list_accounts(tx)
+        if account.role == Role.ADMIN
+        and account.disabled_at is None
+        and not provider_accounts.expected_login(account)
+    ]
+    if administrators == [name]:
+        raise Fatal(
+            "MM-USER-LAST",
+            _("{name} is the only administrator: give this role to another user first").format(name=name),
+        )
+
+
 def _write_journal_entry(tx: Transaction, app: App, action: str, actor: str, **details: str) -> None:
     journal.append(
         tx, app.context.writer, app.context.clock.now(), {"act": action, "actor": actor, **details}, []
@@ -230,6 +291,10 @@ def _parse_organization(text: str) -> str | None:
     if oid := normalize.oid(text):
         return oid
     raise Fatal("MM-USER-ORGANIZATION", _("expected an organization's OID, or `all` to lift the limit"))
+
+
+def _name_taken(name: str) -> Fatal:
+    return Fatal("MM-USER-TAKEN", _("the name {name} is taken").format(name=name))
 
 
 def _unknown_user(name: str) -> Fatal:

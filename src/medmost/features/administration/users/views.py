@@ -21,8 +21,9 @@ from medmost.features.administration.users.schemas import (
     SetRole,
 )
 from medmost.features.daily_work.clinics.schemas import ListClinicActivity
-from medmost.operations.base import Request
+from medmost.operations.base import WriteOperation
 from medmost.translation import gettext as _
+from medmost.web.confirmations import said
 from medmost.web.guards import WebRequest
 from medmost.web.params import EMPTY_MAPPING, Ports, paginate
 from medmost.web.ports import ConsolePorts
@@ -42,10 +43,14 @@ async def _render_page(
     rows, next_cursor = paginate(
         accounts, lambda account: account.name, request.query_params.get("after", "")
     )
+    changes = {
+        (row.name, action): operation for row in rows for action, operation in _changes(row.name, "").items()
+    }
     return render_screen(
         request,
         "users.html",
         users=rows,
+        effects=dict(zip(changes, await ports.effects(list(changes.values())), strict=True)),
         next_cursor=next_cursor,
         roles=list(Role),
         clinics=await ports.run(ListClinicActivity()),
@@ -54,6 +59,19 @@ async def _render_page(
         error=error,
         entered=entered,
     )
+
+
+def _changes(
+    name: str, role: str, password: str = "", organization: str = "", snils: str = ""
+) -> dict[str, WriteOperation[dict[str, str]]]:
+    """Return the operations of an account's row, by the value of their buttons."""
+    return {
+        "passwd": SetPassword(name, password),
+        "role": SetRole(name, role, snils, organization),
+        "disable": DisableUser(name),
+        "enable": DisableUser(name, enable=True),
+        "forget_code": ResetSecondFactor(name),
+    }
 
 
 @get("/users", include_in_schema=False, opt=USERS)
@@ -68,22 +86,17 @@ async def user_action(request: WebRequest, ports: Ports) -> Response[str] | Redi
     names = ("name", "role", "password", "organization", "snils")
     entered: dict[str, Any] = {name: str(form.get(name, "")) for name in names}
     action = str(form.get("act", ""))
-    name = entered["name"]
-    operations: dict[str, Request[dict[str, str]]] = {
-        "add": AddUser(**entered),
-        "passwd": SetPassword(name, entered["password"]),
-        "role": SetRole(name, entered["role"], entered["snils"], entered["organization"]),
-        "disable": DisableUser(name),
-        "enable": DisableUser(name, enable=True),
-        "forget_code": ResetSecondFactor(name),
-    }
+    prepare = SetRole(
+        entered["name"], entered["role"], entered["snils"], entered["organization"], is_new=True
+    )
+    operations = _changes(**entered) | {"add": AddUser(**entered), "prepare": prepare}
     try:
         if action not in operations:
             raise Fatal("MM-WEB-ACT", _("unknown action: {action}").format(action=action))
         result = await ports.run(operations[action])
     except MedmostError as error:
-        return await _render_page(request, ports, error, entered)
-    confirmation = "user_prepared" if "expected_login" in result else "user"
+        return await _render_page(request, ports, error, entered | {"act": action})
+    confirmation = said(operations[action], "user_prepared" if "expected_login" in result else "user")
     warning = "&clinic=unknown" if UNKNOWN_ORGANIZATION in result else ""
     warning += "&clinic=none" if MISSING_ORGANIZATION in result else ""
     return Redirect(f"/users?said={confirmation}{warning}", status_code=303)

@@ -71,12 +71,16 @@ DONE_LABELS: Final = Choices(
             "Done: the policy is linked. The status of each record is shown under “Records sent”."
         ),
         "not_mine": CitizenLabel(
-            "Your report has been sent. The record is hidden and is no longer sent. The reply will "
-            "appear on this page."
+            "Your report has been sent. The record is hidden on this site and is no longer sent. The reply "
+            "will appear on this page."
+        ),
+        "withdrawn": CitizenLabel(
+            "The policy is unlinked and your consent is withdrawn. Medical records are no longer sent under "
+            "it, but policy data is still processed."
         ),
     }
 )
-"""The confirmations that the `done` query parameter selects."""
+"""The confirmations of a citizen's actions."""
 
 CONSEQUENCE_LABELS: Final = Choices(
     {
@@ -126,6 +130,8 @@ RECORD_STATE_LABELS: Final = Choices(
         "correcting": CitizenLabel("Being corrected: do not rely on the previous version"),
         "delayed": CitizenLabel("Sending is delayed"),
         "hidden": CitizenLabel("Registered, but Gosuslugi does not show this type of document"),
+        "moved": CitizenLabel("Moved by the clinic: Gosuslugi shows it as canceled"),
+        "not_withdrawn": CitizenLabel("Staff must have it removed from Gosuslugi"),
         "not_booked": CitizenLabel("At the clinic only: not booked through Gosuslugi"),
         "invalid": CitizenLabel("Invalid data, needs correction"),
         "not_connected": CitizenLabel("Not sent: this clinic is not connected"),
@@ -134,11 +140,26 @@ RECORD_STATE_LABELS: Final = Choices(
         "paused": CitizenLabel("Sending is paused"),
         "portal_only": CitizenLabel("On Gosuslugi only"),
         "refused": CitizenLabel("Rejected by the recipient: staff will have it corrected and sent again"),
-        "registered": CitizenLabel("Registered in REMD"),
+        "registered": CitizenLabel("Registered in REMD. Look for it on Gosuslugi"),
+        "registered_shown": CitizenLabel("Registered in REMD. You can see it on Gosuslugi"),
         "registry": CitizenLabel("Awaiting registration in REMD"),
         "signature": CitizenLabel("Awaiting the doctor's signature"),
         "uncovered": CitizenLabel("Not sent: your consent does not cover this record"),
         "waiting": CitizenLabel("Sending is not enabled yet"),
+    }
+)
+
+RECORD_WARNING_LABELS: Final = Choices(
+    {
+        "canceled": CitizenLabel(
+            "The clinic has canceled this record, but Gosuslugi still shows it. Do not rely on it."
+        ),
+        "canceling": CitizenLabel("You have canceled this visit. The clinic has not confirmed that yet."),
+        "moved": CitizenLabel("The visit stands at the time shown here. Check its place with the clinic."),
+        "outdated": CitizenLabel("The copy on Gosuslugi is outdated."),
+        "shown_canceled": CitizenLabel(
+            "Gosuslugi shows this visit as canceled, but the clinic has not canceled it. Contact the clinic."
+        ),
     }
 )
 
@@ -223,9 +244,11 @@ REPORT_OUTCOME_LABELS: Final = Choices(
         "error_open": CitizenLabel("Your report is awaiting review."),
         "error_rejected": CitizenLabel("No error was found."),
         "not_mine_confirmed": CitizenLabel(
-            "The record was confirmed not to be yours. It stays hidden and is not sent."
+            "The record was confirmed not to be yours. It stays hidden on this site and is not sent."
         ),
-        "not_mine_open": CitizenLabel("The record is hidden and is not sent until a decision is made."),
+        "not_mine_open": CitizenLabel(
+            "The record is hidden on this site and is not sent until a decision is made."
+        ),
         "not_mine_rejected": CitizenLabel(
             "The review found that the record is yours. It is no longer blocked."
         ),

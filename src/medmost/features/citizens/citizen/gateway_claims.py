@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from typing import Any, Final
 
 from msgspec.structs import replace
@@ -25,13 +25,12 @@ _SEXES: Final = {"m": "M", "male": "M", "f": "F", "female": "F"}
 class GatewayRejection(Refused):
     """A sign-in that does not show whom ЕСИА has authenticated.
 
-    `reason` is only logged, and never contains the value of a claim. `claims` names the missing claims.
+    `reason` is only for staff, and never contains the value of a claim.
     """
 
-    def __init__(self, reason: str, claims: Sequence[str] = ()) -> None:
+    def __init__(self, reason: str) -> None:
         message = _("Gosuslugi did not confirm the login ({code})").format(code="OpenID")
         super().__init__("MM-LINK-TOKEN", message, reason=reason)
-        self.claims = tuple(claims)
 
 
 def check_proof(id_token: dict[str, Any], proof: Mapping[str, str]) -> None:
@@ -42,7 +41,7 @@ def check_proof(id_token: dict[str, Any], proof: Mapping[str, str]) -> None:
         if expected not in map(_text, value if isinstance(value, list) else [value]):
             missing.append(path)
     if missing:
-        raise GatewayRejection(f"no sign-in through ESIA is shown by {', '.join(missing)}", missing)
+        raise GatewayRejection(f"no sign-in through ESIA is shown by {', '.join(missing)}")
 
 
 def parse_account(claims: dict[str, Any], paths: CitizenClaims) -> EsiaAccount:
@@ -80,7 +79,7 @@ def parse_account(claims: dict[str, Any], paths: CitizenClaims) -> EsiaAccount:
         (paths.snils, holders[0].snils not in (None, *PLACEHOLDER_SNILS)),
     )
     if missing := [path for path, is_valid in required if not is_valid]:
-        raise GatewayRejection(f"missing or invalid claims: {', '.join(missing)}", missing)
+        raise GatewayRejection(f"missing or invalid claims: {', '.join(missing)}")
     return EsiaAccount(oid=oid, trusted=True, holders=holders)
 
 

@@ -6,39 +6,46 @@ import hashlib
 import uuid
 from collections.abc import Callable
 
-from medmost.auth.openid_client import OpenIdClient, with_query
+from medmost.auth.openid_client import OpenIdClient
 from medmost.config.settings import CitizenOpenIdSettings
 from medmost.domain.errors import Refused, Transient
 from medmost.features.citizens.citizen.gateway_claims import GatewayRejection, check_proof, parse_account
+from medmost.features.citizens.citizen.sessions import CitizenSession
 from medmost.systems.gosuslugi.login import EsiaAccount
 from medmost.translation import gettext as _
 
 
 class GatewayLogin:
-    """A replacement for `EsiaLogin` that does not call ЕСИА or sign anything. It stores no tokens."""
+    """A replacement for `EsiaLogin` that does not call ЕСИА or sign anything."""
 
     def __init__(self, settings: CitizenOpenIdSettings, now: Callable[[], float]) -> None:
         self._settings = settings
         self._client = OpenIdClient(settings, now, "citizen_openid")
-        self._end_session_url = ""
+        self.first_name_claim = settings.claims.first_name
 
     def renew_secret(self, settings: CitizenOpenIdSettings) -> None:
         """Use the client secret from `settings` for subsequent requests."""
         self._client.renew_secret(settings)
 
-    async def address(self, state: str, verifier: str, redirect_uri: str) -> str:
-        """Return the authorization URL, or raise Transient if the gateway is unavailable."""
+    async def address(self, session: CitizenSession, redirect_uri: str, logged_out_at: float | None) -> str:
+        """Return the authorization URL, or raise Transient if the gateway is unavailable.
+
+        `logged_out_at` is the time of the browser's last logout, unless it has signed in since.
+        """
         await self._discover()
+        after_logout = self._client.after_logout(logged_out_at, has_logout=bool(await self.logout()))
         return await self._client.authorization_url(
             redirect_uri,
-            state=state,
-            nonce=_nonce(verifier),
-            verifier=verifier,
-            extra=self._settings.parameters,
+            state=session.state,
+            nonce=_nonce(session.verifier),
+            verifier=session.verifier,
+            extra=self._settings.parameters | after_logout,
         )
 
-    async def account(self, code: str, verifier: str, redirect_uri: str) -> EsiaAccount:
+    async def account(self, session: CitizenSession, code: str, redirect_uri: str) -> EsiaAccount:
         """Exchange an authorization code for the citizen's account data.
+
+        The session gets the ID token even if the account is rejected, because a logout needs it.
 
         Raises:
             GatewayRejection: The gateway does not show whom ЕСИА has authenticated.
@@ -46,22 +53,21 @@ class GatewayLogin:
         """
         try:
             tokens = await self._client.exchange_code(
-                redirect_uri, code, nonce=_nonce(verifier), verifier=verifier
+                redirect_uri, code, nonce=_nonce(session.verifier), verifier=session.verifier
             )
+            session.id_token = tokens.id_token
+            session.subject = str(tokens.claims["sub"])
             user_info = await self._client.user_info(tokens)
-        except Refused:
-            raise GatewayRejection("the code, the ID token or the UserInfo response is invalid") from None
+        except Refused as error:
+            raise GatewayRejection(error.reason) from None
         if user_info is None:
             raise _no_user_info()
         check_proof(tokens.claims, self._settings.proof)  # UserInfo describes the account, not the session
         return parse_account(tokens.claims | user_info, self._settings.claims)
 
-    def logout(self, redirect_uri: str) -> str:
+    async def logout(self, id_token: str = "", redirect_uri: str = "") -> str:
         """Return the URL that ends the browser's session at the gateway, or an empty string."""
-        if self._settings.logout_url or not self._end_session_url:
-            return self._settings.logout_url
-        query = {"client_id": self._settings.client_id, "post_logout_redirect_uri": redirect_uri}
-        return with_query(self._end_session_url, query)
+        return self._settings.logout_url or await self._client.logout_url(id_token, redirect_uri)
 
     async def probe(self) -> None:
         """Fetch the gateway's metadata and keys, or raise Transient."""
@@ -74,7 +80,6 @@ class GatewayLogin:
         metadata = await self._client.metadata(fresh=fresh)
         if not metadata.get("userinfo_endpoint"):
             raise _no_user_info()
-        self._end_session_url = str(metadata.get("end_session_endpoint") or "")
 
 
 def _nonce(verifier: str) -> str:

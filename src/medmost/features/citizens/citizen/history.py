@@ -8,20 +8,23 @@ from typing import Final
 import msgspec
 
 from medmost.domain.canceled_results import as_shown, is_canceled_result
+from medmost.domain.kinds import Kind
 from medmost.domain.reasons import NO_FIRST_COPY, Reason, reasons_of
-from medmost.domain.record import POLICY, Fields, Side
+from medmost.domain.record import POLICY, Fields, Pair, Side
 from medmost.domain.rollout.stages import Stage
 from medmost.domain.states import DocumentState, PairState, Presence
+from medmost.domain.summaries import is_cancelled
 from medmost.domain.values.moscow_time import moscow_time
-from medmost.domain.visibility import shows_outdated_copy
+from medmost.domain.visibility import is_on_display, shows_outdated_copy
 from medmost.domain.wait_reasons import WaitReason
 from medmost.features.citizens.citizen.policies import PolicyChoice
 from medmost.features.citizens.links.matching import person_of_holder
 from medmost.features.daily_work.status.schemas import Status
+from medmost.features.federal.booking.citizen_visits import MOVED
 from medmost.features.federal.documents.edition_choice import EditionCatalog
 from medmost.features.federal.documents.visibility import portal_catalog
 from medmost.store.channels import documents
-from medmost.store.records import deliveries, links, pairs
+from medmost.store.records import audit_findings, deliveries, links, pairs
 from medmost.store.records.deliveries import Delivery
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
@@ -51,6 +54,11 @@ _HELD: Final = (
     PairState.QUARANTINED,
     PairState.REFUSED,
 )
+_BY_REASON: Final = {
+    Reason.CORRECTION_HELD: "correcting",
+    Reason.NOT_WITHDRAWN: "not_withdrawn",
+    Reason.WITHDRAWN_BY_HAND: "clinic_only",
+}
 _BY_PAIR_STATE: Final = {
     PairState.CONFLICT: "checked",
     PairState.AMBIGUOUS: "checked",
@@ -85,6 +93,8 @@ class SentRecord(msgspec.Struct, frozen=True, kw_only=True):
         fields: All values that could be read.
         correction: The line that states the latest correction of a result.
         is_copy_outdated: Whether Gosuslugi displays an earlier version.
+        warning: How Gosuslugi misleads about the record, if it does: a key of `RECORD_WARNING_LABELS`.
+        is_edition_shown: Whether Gosuslugi is known to display the type of the registered document.
     """
 
     id: int
@@ -97,14 +107,17 @@ class SentRecord(msgspec.Struct, frozen=True, kw_only=True):
     is_critical: bool = False
     correction: str = ""
     is_copy_outdated: bool = False
+    warning: str = ""
+    is_edition_shown: bool = False
 
 
 class MissingReason(msgspec.Struct, frozen=True):
-    """The reason why records of a kind may be missing: a message key and an optional count or time."""
+    """The reason why records of a kind may be missing: a message key, and a time or a count."""
 
     kind: str
     code: str
     detail: str = ""
+    count: int = 0
 
 
 class PolicyHistory(msgspec.Struct, frozen=True):
@@ -142,15 +155,21 @@ def visible_rows(
     status = work.link_status(index)
     if status is None or choice.link is None or status.id != choice.link.id:
         return [], []  # the link has changed since the page was requested
-    kinds = personal_kinds(context)
-    ids = [id_ for number in sorted(work.group(index)) for id_ in pairs.ids_of_patient(tx, number, kinds)]
     visible = list[PairRow]()
     held = list[PairRow]()
-    for row in context.load_pairs(tx, ids).values():
+    for row in medical_rows(work, index):
         decision = served_visibility(work, row, viewer=viewer)
         if not decision.is_concealed:
             (visible if decision.may_disclose else held).append(row)
     return visible, held
+
+
+def medical_rows(work: WorkingSet, patient: bytes) -> list[PairRow]:
+    """Return the medical records under all of a patient's numbers, whether or not they may be disclosed."""
+    kinds = personal_kinds(work.context)
+    numbers = sorted(work.group(patient))
+    ids = [id_ for number in numbers for id_ in pairs.ids_of_patient(work.tx, number, kinds)]
+    return list(work.context.load_pairs(work.tx, ids).values())
 
 
 def policy_rows(tx: Transaction, context: Context, choice: PolicyChoice) -> list[PairRow]:
@@ -173,6 +192,7 @@ def describe(
     pending = {
         item.pair: item for item in deliveries.of_pairs(tx, [row.pair.id for row in existing]).values()
     }
+    findings = audit_findings.of_pairs(tx, [row.pair.id for row in existing])
     records = []
     catalog = portal_catalog(tx, context)
     work = WorkingSet(tx, context)
@@ -188,6 +208,15 @@ def describe(
             state = "both"
         elif state == "coming" and sync_status is not None:
             state = _obstacle_to_sending(kind, sync_status)[0] or state
+        finding = next(iter(findings.get(row.pair.id, ())), None)
+        if finding is not None and finding.what != "orphan" and state in ("both", "registered"):
+            state = "checked"
+        is_outdated = state != "both" and _is_copy_outdated(tx, context, row, catalog)
+        is_outdated |= bool(finding and finding.exposed)
+        if state == "both" and _was_moved(row.pair) and is_shown_as_canceled(definition, row.pair):
+            state = "moved"
+        warning = _warning(definition, row, is_outdated=is_outdated)
+        edition = documents.registered_edition(tx, row.pair.id) if state == "registered" else None
         what, when = title_and_date(context, kind, fields)
         is_held = Reason.CORRECTION_HELD in reasons_of(row.pair)
         has_marks = not (is_held or is_canceled_result(kind, fields))
@@ -204,7 +233,9 @@ def describe(
                 fields={} if is_held else fields,
                 is_critical=statement is not None and statement.headlines > 0,
                 correction=correction or (statement.correction if statement else ""),
-                is_copy_outdated=state != "both" and _is_copy_outdated(tx, context, row, catalog),
+                is_copy_outdated=is_outdated,
+                warning=warning,
+                is_edition_shown=bool(edition and catalog.is_shown(edition)),
             )
         )
     return sorted(records, key=lambda record: record.when, reverse=True)
@@ -214,8 +245,39 @@ def _is_copy_outdated(tx: Transaction, context: Context, row: PairRow, catalog: 
     kind = context.kind_for(row.pair)
     if not kind.personal or not shows_outdated_copy(row.pair, kind, row.state, row.behind):
         return False
-    edition = documents.registered_edition(tx, row.pair.id)
-    return not edition or catalog.is_shown(edition) is not False
+    return may_be_seen(tx, row.pair, catalog)
+
+
+def may_be_seen(tx: Transaction, pair: Pair, catalog: EditionCatalog) -> bool:
+    """Return whether Gosuslugi has a copy that it is not known to hide."""
+    edition = documents.registered_edition(tx, pair.id)
+    return is_on_display(pair) and (not edition or catalog.is_shown(edition) is not False)
+
+
+def shows_cancellation(kind: Kind, pair: Pair) -> bool:
+    """Return whether Gosuslugi displays a record as canceled. FER reports a moved visit in this way too."""
+    return is_cancelled(kind, pair.gosuslugi) or _was_moved(pair)
+
+
+def _was_moved(pair: Pair) -> bool:
+    return bool((pair.gosuslugi.doc or {}).get(MOVED))
+
+
+def is_shown_as_canceled(kind: Kind, pair: Pair) -> bool:
+    """Return whether Gosuslugi displays a visit as canceled, although the clinic has not canceled it."""
+    stands = pair.emias.presence == Presence.HERE and not is_cancelled(kind, pair.emias)
+    return kind.is_appointment and stands and is_on_display(pair) and shows_cancellation(kind, pair)
+
+
+def _warning(kind: Kind, row: PairRow, *, is_outdated: bool) -> str:
+    pair = row.pair
+    if is_shown_as_canceled(kind, pair):
+        if is_cancelled(kind, pair.gosuslugi):
+            return "canceling" if "E" in row.behind else "shown_canceled"
+        return "moved" if kind.has_initial_status(pair.emias.current or {}) else ""
+    if not is_outdated:
+        return ""
+    return "canceled" if is_cancelled(kind, pair.emias) and not shows_cancellation(kind, pair) else "outdated"
 
 
 def title_and_date(context: Context, kind: str, fields: Fields) -> tuple[str, str]:
@@ -241,12 +303,27 @@ def readable_fields(context: Context, row: PairRow) -> Fields:
     return {}
 
 
+def last_sent_at(tx: Transaction, context: Context, pair: Pair) -> float | None:
+    if context.declared_kind(pair.kind).channel == "remd":
+        return _submitted_at(documents.of_pair(tx, context.cipher, pair.id))
+    return _written_at(pair)
+
+
+def _written_at(pair: Pair) -> float | None:
+    return max(pair.gosuslugi.sent_at, pair.emias.sent_at) or None
+
+
+def _submitted_at(stored: Iterable[documents.StoredDocument]) -> float | None:
+    submitted = (DocumentState.SENT, DocumentState.REGISTERED)
+    return max((item.changed_at for item in stored if item.state in submitted), default=None)
+
+
 def _delivery_status(
     tx: Transaction, context: Context, row: PairRow, delivery: Delivery | None, catalog: EditionCatalog
 ) -> tuple[str, float | None]:
     """Return a record's status and the time at which it was last sent."""
     pair = row.pair
-    sent_at: float | None = max(pair.gosuslugi.sent_at, pair.emias.sent_at) or None
+    sent_at = _written_at(pair)
     latest = None
     is_hidden = False
     channel = context.declared_kind(pair.kind).channel
@@ -254,11 +331,11 @@ def _delivery_status(
         stored = documents.of_pair(tx, context.cipher, pair.id)
         latest = stored[-1].state if stored else None
         is_hidden = latest is DocumentState.REGISTERED and catalog.is_shown(stored[-1].edition) is False
-        submitted = (DocumentState.SENT, DocumentState.REGISTERED)
-        sent_at = max((item.changed_at for item in stored if item.state in submitted), default=None)
+        sent_at = _submitted_at(stored)
     reasons = reasons_of(pair)
-    if Reason.CORRECTION_HELD in reasons:
-        return "correcting", sent_at
+    for reason, state in _BY_REASON.items():
+        if reason in reasons:
+            return state, sent_at
     if row.state in _BY_PAIR_STATE or reasons & NO_FIRST_COPY:
         unsent = "recalled" if Reason.RECALLED in reasons else "not_connected"
         return _BY_PAIR_STATE.get(row.state, unsent), sent_at
@@ -311,9 +388,10 @@ def _missing_reason(
     if cause := _obstacle_to_sending(kind, status)[1]:
         return MissingReason(kind, cause)
     states = [record.state for record in records if record.kind == kind]
-    held = sum(row.pair.kind == kind and row.state in _HELD for row in withheld)
+    undecided = [row for row in withheld if Reason.DISOWNED not in reasons_of(row.pair)]
+    held = sum(row.pair.kind == kind and row.state in _HELD for row in undecided)
     if held := held + sum(state in ("checked", "correcting", "invalid", "refused") for state in states):
-        return MissingReason(kind, "checked", str(held))
+        return MissingReason(kind, "checked", count=held)
     for code, matching in (
         ("uncovered", ("uncovered",)),
         ("signature", ("signature",)),
@@ -323,7 +401,7 @@ def _missing_reason(
         ("not_final", ("not_final",)),
     ):
         if count := sum(state in matching for state in states):
-            return MissingReason(kind, code, str(count))
+            return MissingReason(kind, code, count=count)
     if channel == "fer":
         return MissingReason(kind, "booked_only")
     age = status.kinds[kind].freshness_seconds

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
+from itertools import chain
 
 import msgspec
 from msgspec.structs import replace
@@ -28,9 +29,10 @@ from medmost.systems.gosuslugi.policy_holders import EsiaPolicyHolder, Policy
 
 
 class PolicyChoice(msgspec.Struct, frozen=True, kw_only=True):
-    """A policy on the page. `number` is only displayed, and forms refer to the policy by its index, `at`."""
+    """A policy on the page. Addresses refer to it by its position, `at`, and forms by its `id`."""
 
     at: int = 0
+    id: str = ""
     number: str  # empty if the citizen must type it
     insurer: str
     holder: EsiaPolicyHolder
@@ -49,7 +51,7 @@ def choices_of(tx: Transaction, context: Context, holders: Iterable[EsiaPolicyHo
     """Return the holders' policies in ЕСИА order. A policy with several numbers is listed only once.
 
     A citizen without a policy gets a choice without a number, which they can type. Their link takes its
-    place later, and any further choice of theirs comes last, so the indexes in the forms of an open page
+    place later, and any further choice of theirs comes last, so the addresses on an open page
     still refer to the same people.
     """
     work = WorkingSet(tx, context)
@@ -66,7 +68,38 @@ def choices_of(tx: Transaction, context: Context, holders: Iterable[EsiaPolicyHo
         if may_type_number(holder) and not any(_is_settled(work, choice) for choice in own):
             (further if own else own).append(_blank_choice(work, holder))
         choices += own
-    return [replace(choice, at=at) for at, choice in enumerate((*choices, *further))]
+    return [
+        replace(choice, at=at, id=_id(context, choice.holder, choice.number))
+        for at, choice in enumerate((*choices, *further))
+    ]
+
+
+def find_choice(context: Context, choices: Sequence[PolicyChoice], target: int | str) -> PolicyChoice | None:
+    """Return the choice at a position or with an ID.
+
+    An ID outlasts a change of the linked number. That of a blank choice leads to the typed number's link.
+    """
+    if isinstance(target, int):
+        return next((choice for choice in choices if choice.at == target), None)
+    found = chain(
+        (choice for choice in choices if choice.id == target),
+        (
+            choice
+            for choice in choices
+            if choice.link and is_id_of(context, target, choice.holder, choice.link)
+        ),
+        (choice for choice in choices if target == _id(context, choice.holder, "")),
+    )
+    return next(found, None)
+
+
+def is_id_of(context: Context, id_: int | str, holder: EsiaPolicyHolder, link: StoredLink) -> bool:
+    """Return whether a choice's ID denotes a number that the link covers or has covered."""
+    return any(id_ == _id(context, holder, number) for number in (link.policy_number, *link.previous_numbers))
+
+
+def _id(context: Context, holder: EsiaPolicyHolder, number: str) -> str:
+    return context.cipher.blind("policy choice", f"{holder.oid} {number}").hex()
 
 
 def typed_choice(tx: Transaction, context: Context, holder: EsiaPolicyHolder, number: str) -> PolicyChoice:

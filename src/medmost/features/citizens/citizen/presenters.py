@@ -18,11 +18,13 @@ from medmost.features.citizens.citizen.choices import (
     FIELD_VALUE_LABELS,
     RECORD_KIND_LABELS,
     RECORD_STATE_LABELS,
+    RECORD_WARNING_LABELS,
     SENT_KIND_LABELS,
     STATUS_LABELS,
 )
 from medmost.features.citizens.citizen.export import CLINIC_FIELDS, PolicyCopy
-from medmost.features.citizens.citizen.history import PolicyHistory, SentRecord
+from medmost.features.citizens.citizen.history import MissingReason, PolicyHistory, SentRecord
+from medmost.features.citizens.citizen.misleading_copies import MisleadingCopies
 from medmost.features.citizens.citizen.policies import PolicyChoice, can_renew, replaces_representative
 from medmost.features.citizens.citizen.receipts import Receipt
 from medmost.features.citizens.citizen.reports_service import OwnReport
@@ -49,6 +51,7 @@ _INTERNAL_COLUMNS: Final = ("id", "origin", "status_id", "final")
 
 class ChoiceView(msgspec.Struct, frozen=True, kw_only=True):
     at: int
+    id: str
     number: str  # masked to protect it from onlookers, or empty if the citizen must type it
     insurer: str
     holder: str
@@ -69,6 +72,7 @@ def choices_of(choices: list[PolicyChoice], lang: Lang, terms: Terms) -> list[Ch
     return [
         ChoiceView(
             at=choice.at,
+            id=choice.id,
             number=choice.number and part_of(choice.number),
             insurer=choice.insurer,
             holder=choice.holder.name,
@@ -129,7 +133,7 @@ class SentRecordView(msgspec.Struct, frozen=True, kw_only=True):
     state: str
     label: str
     sent: str
-    is_copy_outdated: bool
+    warning: str
 
 
 def record_of(record: SentRecord, lang: Lang, titles: Titles) -> SentRecordView:
@@ -140,19 +144,35 @@ def record_of(record: SentRecord, lang: Lang, titles: Titles) -> SentRecordView:
         what=record.what,
         remark=_remark(record, lang),
         state=record.state,
-        label=RECORD_STATE_LABELS[lang][record.state],
+        label=RECORD_STATE_LABELS[lang]["registered_shown" if record.is_edition_shown else record.state],
         sent=moscow_time(record.sent_at, lang) if record.sent_at else "",
-        is_copy_outdated=record.is_copy_outdated,
+        warning=RECORD_WARNING_LABELS[lang].get(record.warning, ""),
     )
 
 
 def _remark(record: SentRecord, lang: Lang) -> str:
-    parts = [FIELD_VALUE_LABELS[lang].get(f"{record.kind}_status_{record.fields.get('status')}", "")]
+    status = "cancelled" if record.warning == "canceling" else record.fields.get("status")
+    parts = [FIELD_VALUE_LABELS[lang].get(f"{record.kind}_status_{status}", "")]
     if record.is_critical:
         parts.append(CitizenLabel("contains a critical value").text(lang))
     if day := _DAY.search(record.correction):
         parts.append(CitizenLabel("changed by the clinic on {date}").text(lang).format(date=day[0]))
     return ", ".join(filter(None, parts))
+
+
+class MisleadingView(msgspec.Struct, frozen=True):
+    """`wrong` has the data type and the time of sending of each wrong copy."""
+
+    wrong: list[tuple[str, str]]
+    differing: int
+
+
+def misleading_of(copies: MisleadingCopies, lang: Lang, titles: Titles) -> MisleadingView:
+    wrong = [
+        (_kind(copy.kind, lang, titles), moscow_time(copy.sent_at, lang) if copy.sent_at else "")
+        for copy in copies.wrong
+    ]
+    return MisleadingView(wrong, copies.differing)
 
 
 class MissingReasonView(msgspec.Struct, frozen=True, kw_only=True):
@@ -172,13 +192,18 @@ class HistoryView(msgspec.Struct, frozen=True, kw_only=True):
 
 def history_view(history: PolicyHistory, lang: Lang, titles: Titles = MappingProxyType({})) -> HistoryView:
     flowed = [record_of(item, lang, titles) for item in history.flowed]
-    why: dict[tuple[str, bool], list[str]] = {}
+    why: dict[tuple[str, str], list[MissingReason]] = {}
     for item in history.why:
-        code = item.code if item.detail or item.code != "all" else "soon"
-        text = STATUS_LABELS[lang][code].format(detail=item.detail)
-        why.setdefault((text, item.code == "all"), []).append(kind_name(item.kind, lang, titles))
+        why.setdefault((item.code, item.detail), []).append(item)
     grouped = [
-        MissingReasonView(kind=" · ".join(kinds), text=text, good=good) for (text, good), kinds in why.items()
+        MissingReasonView(
+            kind=" · ".join(kind_name(item.kind, lang, titles) for item in items),
+            text=STATUS_LABELS[lang][code if detail or code != "all" else "soon"].format(
+                detail=detail or sum(item.count for item in items)
+            ),
+            good=code == "all",
+        )
+        for (code, detail), items in why.items()
     ]
     return HistoryView(
         flowed=flowed, more=history.more, why=grouped, policy=history.policy.id if history.policy else None
@@ -192,11 +217,23 @@ class PaperView(msgspec.Struct, frozen=True, kw_only=True):
     withdrawn: str
     version: str  # empty for a paper consent
     sha256: str
+    representative: str  # the account that consented for a child
+    representative_name: str
 
 
-def paper_of(holder: EsiaPolicyHolder, number: str, link: StoredLink, lang: Lang) -> PaperView:
-    """Return the header of a printed consent: holder, policy, dates and version."""
+def paper_of(
+    holder: EsiaPolicyHolder,
+    number: str,
+    link: StoredLink,
+    lang: Lang,
+    family: Iterable[EsiaPolicyHolder] = (),
+) -> PaperView:
+    """Return the header of a printed consent: holder, policy, dates and version.
+
+    A representative's name is not stored, so it is taken from `family`, the people of the current sign-in.
+    """
     online = link.consent if link.consent.get("by") == "esia" else {}
+    representative = str(online.get("representative", "")) if online else link.representative or ""
     return PaperView(
         holder=_full_name(holder),
         number=number,
@@ -204,6 +241,8 @@ def paper_of(holder: EsiaPolicyHolder, number: str, link: StoredLink, lang: Lang
         withdrawn=moscow_time(link.revoked_at, lang) if link.revoked_at else "",
         version=str(online.get("version", "")),
         sha256=str(online.get("sha256", "")),
+        representative=representative,
+        representative_name=next((_full_name(item) for item in family if item.oid == representative), ""),
     )
 
 
@@ -214,8 +253,8 @@ class ReceiptView(msgspec.Struct, frozen=True):
     consequences: WithdrawalEffects
 
 
-def receipt_of(receipt: Receipt, lang: Lang) -> ReceiptView:
-    paper = paper_of(receipt.holder, receipt.number, receipt.link, lang)
+def receipt_of(receipt: Receipt, lang: Lang, family: Iterable[EsiaPolicyHolder] = ()) -> ReceiptView:
+    paper = paper_of(receipt.holder, receipt.number, receipt.link, lang, family)
     return ReceiptView(receipt.link.id, part_of(receipt.number), paper, receipt.consequences[lang])
 
 
@@ -228,6 +267,9 @@ class ReportView(msgspec.Struct, frozen=True, kw_only=True):
     decided: str
     text: str
     reply: str
+    record: int
+    is_shown: bool  # Gosuslugi still displays the record that the report blocks
+    is_reply_new: bool
 
 
 def reports_of(reports: Iterable[OwnReport], lang: Lang, titles: Titles) -> list[ReportView]:
@@ -237,6 +279,8 @@ def reports_of(reports: Iterable[OwnReport], lang: Lang, titles: Titles) -> list
         about = [item.holder.name, _kind(item.report.kind, lang, titles)]
         if item.record is not None:
             about += [item.record.what, _when(item.record.when, lang)]
+        else:
+            about.append(_when(report.contents.record_date, lang))
         views.append(
             ReportView(
                 id=report.id,
@@ -247,6 +291,9 @@ def reports_of(reports: Iterable[OwnReport], lang: Lang, titles: Titles) -> list
                 decided=moscow_time(report.decided_at, lang) if report.decided_at else "",
                 text=report.contents.text,
                 reply=report.contents.reply,
+                record=report.pair,
+                is_shown=item.is_shown,
+                is_reply_new=item.is_reply_new,
             )
         )
     return views
@@ -265,7 +312,13 @@ class CopyView(msgspec.Struct, frozen=True):
     records: list[RecordCopy]
 
 
-def copy_of(copy: PolicyCopy, lang: Lang, mappings: Mapping[str, KindMapping], titles: Titles) -> CopyView:
+def copy_of(
+    copy: PolicyCopy,
+    lang: Lang,
+    mappings: Mapping[str, KindMapping],
+    titles: Titles,
+    family: Iterable[EsiaPolicyHolder] = (),
+) -> CopyView:
     """Return a policy and its records with translated labels, codes and dates."""
     choice = copy.choice
     records = []
@@ -284,7 +337,7 @@ def copy_of(copy: PolicyCopy, lang: Lang, mappings: Mapping[str, KindMapping], t
             else:
                 fields.append((_title(rule, lang), [_value(record.kind, rule, value, lang)]))
         records.append(RecordCopy(record_of(record, lang, titles), fields))
-    consent = paper_of(choice.holder, choice.number, choice.link, lang) if choice.link else None
+    consent = paper_of(choice.holder, choice.number, choice.link, lang, family) if choice.link else None
     return CopyView(_full_name(choice.holder), consent, records)
 
 

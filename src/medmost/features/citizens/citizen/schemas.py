@@ -19,6 +19,7 @@ class CitizenReport(Struct, kw_only=True):
     `topic` is `not_mine` or `error`, and `state` is `open`, `confirmed` or `rejected`. `text` is the
     citizen's own input, so clients must treat it as plain text. `filed_by` is the operator who entered a
     caller's report. `is_shown` is true if Gosuslugi still displays a record that this report blocks.
+    `record_date` is the date under which the citizen saw the record.
     """
 
     id: int
@@ -33,6 +34,7 @@ class CitizenReport(Struct, kw_only=True):
     decided_by: str | None
     filed_by: str = ""
     is_shown: bool = False
+    record_date: str = ""
 
 
 @operation("report.list", Right.VALUES)

@@ -14,28 +14,32 @@ import structlog
 from msgspec.structs import replace
 
 from medmost import failures
-from medmost.domain.errors import Fatal, MedmostError, Refused
+from medmost.domain.errors import Fatal, MedmostError, Refused, Unusable
 from medmost.domain.record import BOTH
+from medmost.domain.routes import CARD_LOOKUP, SIGN_IN
 from medmost.domain.values import normalize
 from medmost.features.citizens.citizen import consent, export, history, reports_service
 from medmost.features.citizens.citizen.choices import POLICY_HELP_LABELS
 from medmost.features.citizens.citizen.consent import ConsentDocument
 from medmost.features.citizens.citizen.export import PolicyCopy
 from medmost.features.citizens.citizen.gateway_login import GatewayLogin
+from medmost.features.citizens.citizen.misleading_copies import MisleadingCopies, misleading_copies
 from medmost.features.citizens.citizen.policies import (
     PolicyChoice,
     can_renew,
     choices_of,
     consent_barrier,
+    find_choice,
+    is_id_of,
     may_type_number,
     replaces_representative,
     typed_choice,
 )
 from medmost.features.citizens.citizen.receipts import Receipt, receipts_of
 from medmost.features.citizens.citizen.reports_service import OwnReport
-from medmost.features.citizens.citizen.sessions import CitizenSession, CitizenSessions
-from medmost.features.citizens.citizen.sign_in_failures import SignInMonitor
-from medmost.features.citizens.citizen.verification import is_holder, is_linked_to_other_person
+from medmost.features.citizens.citizen.sessions import Action, CitizenSession, CitizenSessions
+from medmost.features.citizens.citizen.sign_in_failures import ABANDONED, LINK_ROUTES, Failure, SignInMonitor
+from medmost.features.citizens.citizen.verification import is_linked_to_other_person, verify
 from medmost.features.citizens.links import families
 from medmost.features.citizens.links.consent_terms import (
     Terms,
@@ -49,6 +53,7 @@ from medmost.features.citizens.links.matching import person_of_holder
 from medmost.features.citizens.links.service import masked
 from medmost.features.daily_work.status.schemas import Status
 from medmost.i18n.names import Lang
+from medmost.store.channels import link_attempts
 from medmost.store.channels.citizen_reports import Topic
 from medmost.store.history import journal
 from medmost.store.records import deliveries, links, patients
@@ -57,7 +62,7 @@ from medmost.sync.engine.engine import Engine
 from medmost.sync.engine.recovery import withdraw_durably
 from medmost.sync.pairs.working_set import WorkingSet
 from medmost.sync.rereads.patient_links import read_backlog
-from medmost.systems.gosuslugi.login import EsiaLogin, login_error, unverified_account_error
+from medmost.systems.gosuslugi.login import EsiaAccount, EsiaLogin, login_error, unverified_account_error
 from medmost.systems.gosuslugi.policy_holders import EsiaPolicyHolder, Policy
 from medmost.systems.http.repeats import without_repeats
 from medmost.translation import Message
@@ -101,7 +106,7 @@ class CitizenService:
         self.home_url = console + "/link"
         self.secure = console.startswith("https://")
         self._sessions = CitizenSessions()
-        self._sign_ins = SignInMonitor(engine.database, self.now)
+        self._sign_ins = SignInMonitor(engine.database, engine.context)
         self._backlog_reads: set[asyncio.Task[None]] = set()
 
     # Authentication
@@ -116,19 +121,27 @@ class CitizenService:
             requested if requested and "\\" not in requested and _origin(requested) == self._portal else None
         )
 
-    async def start_login(self, back: str | None, lang: Lang) -> tuple[str, str]:
+    async def start_login(
+        self, back: str | None, lang: Lang, browser: str, logged_out_at: float | None = None
+    ) -> tuple[str, str]:
         """Start a login, and return the session cookie and the ЕСИА URL.
 
+        `browser` is a random ID, and `logged_out_at` is the time of a logout since its last login.
         Raises Refused MM-LINK-CROWDED if the rate limit is reached. Signing errors are propagated.
         """
-        started = self._sessions.start(back, lang, self._context.clock.now())
+        started = self._sessions.start(back, lang, self._context.clock.now(), browser)
         if started is None:
             raise rejection("MM-LINK-CROWDED", _("too many sign-ins are in progress: try again in a minute"))
         cookie, session = started
-        async with self._sign_ins.counting_failures():
+        try:
+            if isinstance(self._login, GatewayLogin):
+                return cookie, await self._login.address(session, self._back, logged_out_at)
             return cookie, await self._login.address(session.state, session.verifier, self._back)
+        except MedmostError as error:
+            await self._sign_ins.record_error(error, "", browser)
+            raise
 
-    async def finish_login(self, cookie: str | None, query: Mapping[str, str]) -> str:
+    async def finish_login(self, cookie: str | None, query: Mapping[str, str], browser: str = "") -> str:
         """Complete the login from the ЕСИА callback, and return the new session cookie.
 
         Raises Refused (MM-LINK-SESSION, MM-LINK-UNTRUSTED, MM-LINK-DECLINED, MM-LINK-ESIA or MM-LINK-TOKEN)
@@ -137,24 +150,45 @@ class CitizenService:
         session = self._sessions.find(cookie, self._context.clock.now())
         state = query.get("state", "")
         if session is None or cookie is None or not session.state or not _equal(session.state, state):
+            if session is None and browser:  # it has started a login, perhaps at another process
+                await self._sign_ins.record_error(_no_session(), "", browser)
             raise _no_session()
-        # the state is single-use
-        verifier = session.verifier
-        session.state = ""
-        async with self._sign_ins.counting_failures():
-            if not query.get("code"):
-                raise login_error(query.get("error_description", ""), query.get("error", ""))
-            account = await self._login.account(query["code"], verifier, self._back)
-        await self._sign_ins.record_success()
-        if not account.trusted:
-            self._sessions.end(cookie)
-            raise unverified_account_error()
+        session.state = ""  # it is single-use
+        try:
+            account = await self._authenticate(session, query)
+        except MedmostError as error:
+            await self._sign_ins.record_error(error, session.subject, session.browser)
+            raise
+        await self._sign_ins.record_success(ABANDONED)
         return self._sessions.sign_in(cookie, account)
 
-    def logout(self, cookie: str | None) -> str:
+    async def logout(self, cookie: str | None) -> str:
         """End the session. Return the logout URL of ЕСИА or the gateway, which is empty if there is none."""
+        id_token = self._sessions.id_token(cookie)
         self._sessions.end(cookie)
+        return await self._logout_url(id_token)
+
+    async def logout_after_rejection(self, cookie: str | None) -> str:
+        """Return the URL that logs a browser out of ЕСИА or the gateway after a failed login."""
+        return await self._logout_url(self._sessions.id_token(cookie))
+
+    async def _logout_url(self, id_token: str) -> str:
+        if isinstance(self._login, GatewayLogin):
+            return await self._login.logout(id_token, self.home_url)
         return self._login.logout(self.home_url)
+
+    async def _authenticate(self, session: CitizenSession, query: Mapping[str, str]) -> EsiaAccount:
+        if not query.get("code"):
+            raise login_error(query.get("error_description", ""), query.get("error", ""))
+        if isinstance(self._login, GatewayLogin):
+            account = await self._login.account(session, query["code"], self._back)
+        else:
+            account = await self._login.account(query["code"], session.verifier, self._back)
+            session.subject = account.oid
+        await self._sign_ins.record_success(SIGN_IN)
+        if not account.trusted:
+            raise unverified_account_error()
+        return account
 
     # Queries
     async def choices(self, session: CitizenSession) -> list[PolicyChoice]:
@@ -163,6 +197,24 @@ class CitizenService:
         if await self._database.read(lambda tx: families.misplaced_links(tx, self._context, holders)):
             await self._database.write(lambda tx: families.move_misplaced_links(tx, self._context, holders))
         return await self._database.read(lambda tx: choices_of(tx, self._context, _holders(session)))
+
+    async def choice(self, session: CitizenSession, target: int | str) -> PolicyChoice:
+        """Return the policy at a position or with an ID. Raises Refused MM-LINK-FORM if there is none."""
+        choice = find_choice(self._context, await self.choices(session), target)
+        if choice is None:
+            raise invalid_form()
+        return choice
+
+    async def misleading(
+        self, session: CitizenSession, choices: list[PolicyChoice]
+    ) -> list[MisleadingCopies]:
+        """Return what Gosuslugi shows wrongly under each policy."""
+
+        def read(tx: Transaction) -> list[MisleadingCopies]:
+            receipts = receipts_of(tx, self._context, _holders(session))
+            return [misleading_copies(tx, self._context, choice, receipts) for choice in choices]
+
+        return await self._database.read(read)
 
     def document(self, lang: Lang) -> ConsentDocument:
         # A consent must name the data controller. Existing consents can still be withdrawn without one.
@@ -182,7 +234,7 @@ class CitizenService:
 
     async def policy_history(self, session: CitizenSession, index: int, lang: Lang) -> history.PolicyHistory:
         """Return the records of a linked policy and the reasons why some may be missing."""
-        choice = _chosen(await self.choices(session), index)
+        choice = await self.choice(session, index)
         if choice.obstacle or choice.link is None:
             return history.PolicyHistory([], 0, [])
         status = await self._sync_status()
@@ -194,7 +246,7 @@ class CitizenService:
         self, session: CitizenSession, index: int
     ) -> tuple[PolicyChoice, links.StoredLink, str]:
         """Return a policy, its current or last withdrawn link, and the text of an online consent."""
-        choice = _chosen(await self.choices(session), index)
+        choice = await self.choice(session, index)
         link = choice.link or next(
             (
                 receipt.link
@@ -226,10 +278,10 @@ class CitizenService:
         return await self._database.read(read)
 
     async def reportable(
-        self, session: CitizenSession, index: int, pair: int, topic: Topic
+        self, session: CitizenSession, target: int | str, pair: int, topic: Topic
     ) -> history.SentRecord:
         """Return the record that the citizen is about to report. Raises Refused if they cannot see it."""
-        choice = self._linked(await self.choices(session), index)
+        choice = await self._linked(session, target)
 
         def read(tx: Transaction) -> history.SentRecord:
             row = reports_service.reportable_row(tx, self._context, choice, pair, topic)
@@ -254,7 +306,7 @@ class CitizenService:
 
     # Actions
     async def accept_consent(
-        self, session: CitizenSession, index: int, digest: str, lang: Lang, typed: str = ""
+        self, session: CitizenSession, target: int | str, digest: str, lang: Lang, typed: str = ""
     ) -> int:
         """Verify and link a policy after the citizen accepts the document with the hash `digest`.
 
@@ -264,7 +316,7 @@ class CitizenService:
         the policy cannot be linked, and Transient if EMIAS does not respond. Nothing is linked in either
         case.
         """
-        choice = _chosen(await self.choices(session), index)
+        choice = await self.choice(session, target)
         document = self.document(lang)
         if not _equal(document.sha256, digest):
             raise rejection("MM-LINK-CONSENT", _("the text of the consent has changed: please read it again"))
@@ -278,10 +330,11 @@ class CitizenService:
         representative = _account(session) if choice.holder.child else None
         is_typed = bool(typed) or not choice.number
         if is_typed:
-            choice = await self._verify_typed(_account(session), choice.holder, typed)
+            choice = await self._verify_typed(session, choice.holder, typed)
         if choice.link is not None and not choice.obstacle:
             link_id = choice.link.id
             await self._database.write(lambda tx: self._renew(tx, link_id, choice, document, representative))
+            session.last_action = Action("linked", choice.holder, target, link_id)
             return link_id
         if choice.other:
             raise rejection(
@@ -289,9 +342,10 @@ class CitizenService:
             )
         if not is_typed:
             policy = Policy(number=choice.number, verified=choice.verified)
-            await self._verify_holder(_account(session), choice.holder, policy)
+            await self._verify_holder(session, choice.holder, policy)
         id_ = await self._database.write(lambda tx: self._open(tx, choice, document, representative))
         log.info("a citizen linked a policy", link=id_)
+        session.last_action = Action("linked", choice.holder, target, id_)
         if self._engine.running:  # confirm the link now, because a long history takes many seconds to read
             task = asyncio.create_task(self._catch_up(choice.number))
             self._backlog_reads.add(task)
@@ -300,17 +354,26 @@ class CitizenService:
             await self._catch_up(choice.number)
         return id_
 
-    async def withdraw(self, session: CitizenSession, index: int) -> None:
-        """Revoke the link and store its receipt. Medical records are erased, but the policy still syncs."""
-        link = self._linked(await self.choices(session), index).link
-        if link is not None:
-            receipt = partial(store_receipt, link_id=link.id, consequences=consequences_of(self.terms))
-            await withdraw_durably(self._context, self._database, link.id, CITIZEN, receipt)
-            log.info("a citizen withdrew", link=link.id)
+    async def withdraw(self, session: CitizenSession, target: int | str) -> None:
+        """Revoke the link and store its receipt. Medical records are erased, but the policy still syncs.
 
-    async def report(self, session: CitizenSession, index: int, pair: int, topic: Topic, text: str) -> int:
+        A repeated withdrawal changes nothing. Raises Refused MM-LINK-NONE if there has been no link.
+        """
+        choice = find_choice(self._context, await self.choices(session), target)
+        if choice is None or choice.link is None:
+            session.last_action = await self._earlier_withdrawal(session, target, choice)
+            return
+        link = choice.link
+        session.last_action = Action("withdrawn", choice.holder, target, link.id)
+        receipt = partial(store_receipt, link_id=link.id, consequences=consequences_of(self.terms))
+        await withdraw_durably(self._context, self._database, link.id, CITIZEN, receipt)
+        log.info("a citizen withdrew", link=link.id)
+
+    async def report(
+        self, session: CitizenSession, target: int | str, pair: int, topic: Topic, text: str
+    ) -> int:
         """Report a record and return the report's ID. Raises Refused (see `reports.submit`)."""
-        choice = self._linked(await self.choices(session), index)
+        choice = await self._linked(session, target)
         id_ = await self._database.write(
             lambda tx: reports_service.submit(
                 tx, self._context, choice, author=_account(session), pair=pair, topic=topic, text=text
@@ -318,6 +381,7 @@ class CitizenService:
         )
         await reports_service.make_durable(self._database, self._context, id_)
         log.info("a citizen reported a record", report=id_, topic=topic.value)
+        session.last_action = Action(topic.value, choice.holder, target, id_)
         return id_
 
     async def close(self) -> None:
@@ -327,31 +391,42 @@ class CitizenService:
         await self._login.close()
 
     # Helpers
-    async def _verify_holder(self, account: str, holder: EsiaPolicyHolder, policy: Policy) -> None:
+    async def _verify_holder(self, session: CitizenSession, holder: EsiaPolicyHolder, policy: Policy) -> None:
         """Verify the policy holder, or raise Refused without revealing which detail did not match."""
-        now = self.now()
-        if not self._sessions.count_attempt(account, now):
+        account = _account(session)
+        cipher = self._context.cipher
+        slot = await self._database.write(lambda tx: link_attempts.count(tx, cipher, account, self.now()))
+        if slot is None:
             raise rejection(
                 "MM-LINK-ATTEMPTS", _("too many attempts: try again in an hour or contact support")
             )
+        refund = partial(link_attempts.refund, cipher=cipher, account=account, slot=slot)
+        name_claim = self._login.first_name_claim if isinstance(self._login, GatewayLogin) else "firstName"
         try:
-            is_confirmed = await is_holder(self._engine, holder, policy)
-        except MedmostError:
-            if policy.verified:  # its number is not a guess
-                self._sessions.refund_attempt(account, now)
+            result = await verify(self._engine, holder, policy, name_claim)
+        except Unusable:
             raise
-        if not is_confirmed:
+        except MedmostError as error:  # the number is not a guess, or the error does not depend on it
+            await self._database.write(refund)
+            await self._sign_ins.record_failure(Failure.of(CARD_LOOKUP, error), account, session.browser)
+            raise
+        if result.failure is not None:
+            await self._sign_ins.record_failure(result.failure, account, session.browser)
+        if not result.is_confirmed:
             raise _not_confirmed()
-        self._sessions.refund_attempt(account, now)
+        await self._database.write(refund)
+        await self._sign_ins.record_success(*LINK_ROUTES)
 
-    async def _verify_typed(self, account: str, holder: EsiaPolicyHolder, typed: str) -> PolicyChoice:
+    async def _verify_typed(
+        self, session: CitizenSession, holder: EsiaPolicyHolder, typed: str
+    ) -> PolicyChoice:
         """Return the choice for a number that the citizen has typed, if its card describes them."""
         number = normalize.policy_number("".join(typed.split())) if may_type_number(holder) else None
         if number is None:
             raise rejection(
                 "MM-LINK-POLICY", _("a policy number must have 16 digits, or 9 for a temporary certificate")
             )
-        await self._verify_holder(account, holder, Policy(number=number, verified=False))
+        await self._verify_holder(session, holder, Policy(number=number, verified=False))
         return await self._database.read(lambda tx: typed_choice(tx, self._context, holder, number))
 
     def _open(
@@ -437,18 +512,45 @@ class CitizenService:
             log.warning("reading the backlog of a new link failed, will retry", code=code)
             self._engine.pending_reads.update(BOTH)
 
-    @staticmethod
-    def _linked(choices: list[PolicyChoice], index: int) -> PolicyChoice:
-        choice = _chosen(choices, index)
-        if choice.link is None:
+    async def _linked(self, session: CitizenSession, target: int | str) -> PolicyChoice:
+        choice = find_choice(self._context, await self.choices(session), target)
+        if choice is None or choice.link is None:
             raise _not_linked()
         return choice
 
+    async def _earlier_withdrawal(
+        self, session: CitizenSession, target: int | str, choice: PolicyChoice | None
+    ) -> Action:
+        last = session.last_action
+        if last is not None and (last.name, last.target) == ("withdrawn", target):
+            return last  # a former representative gets no receipt
+        for receipt in await self.receipts(session):
+            is_holders = choice is not None and choice.holder.oid == receipt.holder.oid
+            if is_holders or is_id_of(self._context, target, receipt.holder, receipt.link):
+                return Action("withdrawn", receipt.holder, target, receipt.link.id)
+        raise _not_linked()
 
-def _chosen(choices: list[PolicyChoice], index: int) -> PolicyChoice:
-    if not 0 <= index < len(choices):
-        raise _not_confirmed()
-    return choices[index]
+
+def confirmation_of(
+    action: Action | None, choices: list[PolicyChoice], reports: list[OwnReport]
+) -> Action | None:
+    """Return the action if its confirmation is still true."""
+    if action is None:
+        return None
+    linked = [choice for choice in choices if choice.link and choice.holder.oid == action.holder.oid]
+    if action.name == "withdrawn":
+        is_true = not linked
+    elif action.name == "linked":
+        is_true = any(
+            choice.link and choice.link.id == action.id and not choice.obstacle for choice in linked
+        )
+    else:
+        is_true = any(item.report.id == action.id and item.report.decided_at is None for item in reports)
+    return action if is_true else None
+
+
+def invalid_form() -> Refused:
+    return rejection("MM-LINK-FORM", _("reload the page and try again"))
 
 
 def _holders(session: CitizenSession) -> tuple[EsiaPolicyHolder, ...]:

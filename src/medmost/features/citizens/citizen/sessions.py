@@ -2,7 +2,7 @@
 
 These sessions grant no access to the console. A session starts with the redirect to ЕСИА and gets a new ID
 after login, which prevents session fixation. It expires after 15 minutes of inactivity or one hour in total.
-A restart ends all sessions, so citizens must log in again.
+A restart ends all sessions, so citizens must log in again. One process must serve all of `/link`.
 """
 
 from __future__ import annotations
@@ -15,6 +15,7 @@ from typing import Final
 import msgspec
 
 from medmost.systems.gosuslugi.login import EsiaAccount
+from medmost.systems.gosuslugi.policy_holders import EsiaPolicyHolder
 
 IDLE_SECONDS = 15 * 60.0
 LIFETIME_SECONDS = 60 * 60.0
@@ -23,9 +24,15 @@ MAX_SESSIONS: Final = 5000
 MAX_LOGINS = 300
 LOGIN_WINDOW_SECONDS = 60.0
 """The global rate limit for starting a login, because each login requires a signature."""
-MAX_REJECTIONS = 5
-REJECTION_WINDOW_SECONDS = 3600.0
-"""The rate limit for failed policy verifications per account, which prevents guessing."""
+
+
+class Action(msgspec.Struct, frozen=True):
+    """What a citizen has done. `id` is that of the link or of the report."""
+
+    name: str  # a key of `DONE_LABELS`
+    holder: EsiaPolicyHolder
+    target: int | str
+    id: int
 
 
 class CitizenSession(msgspec.Struct, kw_only=True):
@@ -39,6 +46,10 @@ class CitizenSession(msgspec.Struct, kw_only=True):
     last_seen_at: float
     mark: str = ""  # the CSRF token for forms
     account: EsiaAccount | None = None
+    last_action: Action | None = None
+    browser: str = ""  # a random ID, with which the failures of one browser count once
+    subject: str = ""  # the account's ID at the gateway, which is known even if the account is rejected
+    id_token: str = ""  # for the gateway's logout only; it is never stored or logged
 
 
 class CitizenSessions:
@@ -47,9 +58,10 @@ class CitizenSessions:
     def __init__(self) -> None:
         self._sessions: OrderedDict[str, CitizenSession] = OrderedDict()
         self._login_times: deque[float] = deque()
-        self._rejections: OrderedDict[str, deque[float]] = OrderedDict()
 
-    def start(self, back: str | None, lang: str, now: float) -> tuple[str, CitizenSession] | None:
+    def start(
+        self, back: str | None, lang: str, now: float, browser: str = ""
+    ) -> tuple[str, CitizenSession] | None:
         """Create a session and return it with its cookie, or return None if the rate limit is reached."""
         if not _is_within_limit(self._login_times, MAX_LOGINS, LOGIN_WINDOW_SECONDS, now):
             return None
@@ -61,15 +73,21 @@ class CitizenSessions:
             lang=lang,
             started_at=now,
             last_seen_at=now,
+            browser=browser,
         )
         return self._put(session), session
 
     def find(self, cookie: str | None, now: float) -> CitizenSession | None:
+        """Return a session in force. An idle one loses its account, but keeps the ID token for a logout."""
         session = self._sessions.get(cookie or "")
         if session is None:
             return None
-        if now - session.last_seen_at > IDLE_SECONDS or now - session.started_at > LIFETIME_SECONDS:
-            del self._sessions[cookie or ""]
+        if now - session.started_at > LIFETIME_SECONDS:
+            self.end(cookie)
+            return None
+        if now - session.last_seen_at > IDLE_SECONDS:
+            session.account = None
+            session.state = ""
             return None
         session.last_seen_at = now
         return session
@@ -86,21 +104,9 @@ class CitizenSessions:
     def end(self, cookie: str | None) -> None:
         self._sessions.pop(cookie or "", None)
 
-    def count_attempt(self, account: str, now: float) -> bool:
-        """Count a verification as rejected before it starts, or return False if no attempts are left."""
-        times = self._rejections.setdefault(account, deque())
-        if not _is_within_limit(times, MAX_REJECTIONS, REJECTION_WINDOW_SECONDS, now):
-            return False
-        times.append(now)
-        self._rejections.move_to_end(account)
-        while len(self._rejections) > MAX_SESSIONS:
-            self._rejections.popitem(last=False)
-        return True
-
-    def refund_attempt(self, account: str, counted_at: float) -> None:
-        """Stop counting an attempt that was not rejected."""
-        if counted_at in (times := self._rejections.get(account, deque())):
-            times.remove(counted_at)
+    def id_token(self, cookie: str | None) -> str:
+        session = self._sessions.get(cookie or "")
+        return session.id_token if session is not None else ""
 
     def _put(self, session: CitizenSession) -> str:
         """Store a session under a new cookie. If the store is full, evict anonymous sessions first."""

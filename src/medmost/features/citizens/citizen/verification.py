@@ -6,35 +6,66 @@ number, so the account alone must then identify the patient, and a rejection mus
 
 from __future__ import annotations
 
-from typing import Final
+from typing import Final, NamedTuple
 
 import structlog
 
-from medmost.domain.errors import MedmostError, Transient, Unusable
+from medmost.domain.errors import Fatal, MedmostError, Transient, Unusable
 from medmost.domain.identity import IdentityVerdict, compare_with_consenter
 from medmost.domain.record import Side
+from medmost.domain.routes import CARD_LOOKUP
+from medmost.domain.values import normalize
+from medmost.features.citizens.citizen.sign_in_failures import MISMATCH, MISSING_NAME, WRONG_NUMBER, Failure
 from medmost.features.citizens.links.matching import matches, matches_by_identity, person_of_holder, policy_at
+from medmost.store.history import incidents
 from medmost.store.records import links, patients
 from medmost.store.transaction import Transaction
 from medmost.sync.engine.engine import Engine
 from medmost.sync.pairs.context import Context
 from medmost.systems.gosuslugi.policy_holders import EsiaPolicyHolder, Policy
 from medmost.systems.http.repeats import without_repeats
+from medmost.translation import gettext as _
 
 log = structlog.get_logger("medmost.linking")
 _UNASSIGNED_NUMBER: Final = "0" * 16
+_NOT_CONFIRMED: Final = "a policy was not confirmed"
 
 
-async def is_holder(engine: Engine, holder: EsiaPolicyHolder, policy: Policy) -> bool:
-    """Return whether the clinic's card with the policy's number certainly describes the holder.
+class Verification(NamedTuple):
+    """Whether a card certainly describes the holder. `failure` is None for a mistake of the citizen's own."""
 
-    The reasons for a mismatch are only logged. Raises Transient if EMIAS is unavailable.
+    is_confirmed: bool
+    failure: Failure | None = None
+
+
+async def verify(engine: Engine, holder: EsiaPolicyHolder, policy: Policy, name_claim: str) -> Verification:
+    """Compare the holder with the clinic's card that has the policy's number.
+
+    `name_claim` is the claim for the first name. For an unverified number, an error counts as a mismatch,
+    because it would show that a card exists.
+
+    Raises:
+        MedmostError: A verified policy could not be read, or EMIAS is unavailable for every number.
     """
+    if holder.child and not policy.verified:  # the parent has entered the child's details too
+        log.info(_NOT_CONFIRMED, answer="ambiguous", reasons=["unverified"])
+        return Verification(is_confirmed=False)
     with without_repeats():
-        verdict = await (_compare if policy.verified else _compare_unverified)(engine, holder, policy)
-    if verdict.answer != "same":
-        log.info("a policy was not confirmed", answer=verdict.answer, reasons=list(verdict.reasons))
-    return verdict.answer == "same"
+        try:
+            verdict = await _compare(engine, holder, policy)
+        except MedmostError as error:
+            if policy.verified or isinstance(error, Unusable):
+                raise
+            await _raise_if_unavailable(engine)
+            failure = Failure.of(CARD_LOOKUP, error)
+            log.info(_NOT_CONFIRMED, answer="ambiguous", reasons=[error.code], why=failure.reason.en)
+            return Verification(is_confirmed=False, failure=failure)
+    if verdict.answer == "same":
+        return Verification(is_confirmed=True)
+    cause = _cause(verdict, holder, policy, name_claim)
+    why = cause.reason.en if cause else "the number may be mistyped"
+    log.info(_NOT_CONFIRMED, answer=verdict.answer, reasons=list(verdict.reasons), why=why)
+    return Verification(is_confirmed=False, failure=cause)
 
 
 def is_linked_to_other_person(
@@ -57,25 +88,29 @@ async def _compare(engine: Engine, holder: EsiaPolicyHolder, policy: Policy) -> 
     return compare(card, person_of_holder(holder, policy.number))
 
 
-async def _compare_unverified(engine: Engine, holder: EsiaPolicyHolder, policy: Policy) -> IdentityVerdict:
-    """Compare like `_compare`, but treat an error as a mismatch, because it would show that a card exists."""
-    if holder.child:  # the parent has entered the child's details too
-        return IdentityVerdict("ambiguous", ("unverified",))
-    try:
-        return await _compare(engine, holder, policy)
-    except Unusable:
-        raise
-    except MedmostError as error:
-        if isinstance(error, Transient):
-            await _raise_if_unavailable(engine)
-        return IdentityVerdict("ambiguous", (error.code,))
+def _cause(
+    verdict: IdentityVerdict, holder: EsiaPolicyHolder, policy: Policy, name_claim: str
+) -> Failure | None:
+    """Return why a card was not confirmed, or None if the number's check digit suggests a typing error."""
+    code = "MM-LINK-NOT-CONFIRMED"
+    if holder.first_name is None and not holder.child:
+        return Failure(MISSING_NAME, code, _("the account lacks the claim {claim}").format(claim=name_claim))
+    if verdict.answer == "ambiguous" and verdict.reasons not in (("policy",), ("status",)):
+        reason = _("the card and the account differ in, or lack: {fields}")
+        return Failure(MISMATCH, code, reason.format(fields=", ".join(verdict.reasons)))
+    if policy.verified or normalize.enp_warning(policy.number) != "check_digit":
+        return Failure(WRONG_NUMBER, code, _("the number has no card in force, or another person's"))
+    return None
 
 
 async def _raise_if_unavailable(engine: Engine) -> None:
-    """Raise Transient if a search fails without any card being involved."""
+    """Raise the error of a search that involves no card, if it shows that every search fails."""
     try:
         await policy_at(engine.context, engine.database, engine.systems[Side.EMIAS], _UNASSIGNED_NUMBER)
     except (Transient, Unusable):
         raise
+    except Fatal:  # a server may deny access to unknown numbers only
+        if Side.EMIAS in await engine.database.read(incidents.unavailable_systems):
+            raise
     except MedmostError:
         return  # EMIAS has responded

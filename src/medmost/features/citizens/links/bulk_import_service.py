@@ -27,7 +27,7 @@ from medmost.features.citizens.links.create import (
     rejection,
 )
 from medmost.features.citizens.links.earlier_consents import existing_links, screen, withdrawn_error
-from medmost.features.citizens.links.ended_papers import end_links
+from medmost.features.citizens.links.ended_papers import SuspendsLink, end_links, suspension_error
 from medmost.features.citizens.links.families import is_childs_paper, is_minor
 from medmost.features.citizens.links.first_links import open_first_links
 from medmost.features.citizens.links.import_outcomes import (
@@ -172,7 +172,7 @@ async def _apply_withdrawals(app: App, request: ImportLinks) -> dict[int, Refuse
         batch = dict(rows[start : start + LINK_BATCH])
         ids = await run(partial(withdraw_links, app=app, rows=batch, request=request))
         errors |= {
-            number: rejection(NOT_IN_EFFECT, message.format(id=id_), "withdrawn_on")
+            number: suspension_error(id_, NOT_IN_EFFECT, message.format(id=id_), "withdrawn_on")
             for number, id_ in ids.items()
         }
     return errors
@@ -548,6 +548,7 @@ def _rejected_row(row_number: int, row: dict[str, Any], error: Refused) -> Rejec
         code=error.code,
         ru=error.ru,
         en=error.en,
+        suspends=error.link if isinstance(error, SuspendsLink) else UNSET,
     )
 
 

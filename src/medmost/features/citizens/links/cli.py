@@ -4,17 +4,17 @@ from __future__ import annotations
 
 import os
 import sys
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import Annotated, Any
 
-import orjson
 import typer
 from rich.text import Text
 
 from medmost.domain.errors import Fatal
-from medmost.features.citizens.links.choices import LINK_STATE_LABELS
+from medmost.features.citizens.links.choices import LINK_STATE_LABELS, last_day_of
+from medmost.features.citizens.links.list_parts import ROUNDED, parts_of, remarks_on
 from medmost.features.citizens.links.schemas import (
     ConfirmLink,
     FindLinks,
@@ -29,17 +29,13 @@ from medmost.terminal.formatting import table, translate
 from medmost.terminal.options import Config, Json, Since, Until, days, pair_id
 from medmost.terminal.output import err, lang, localized, out, print_localized
 from medmost.terminal.progress import show_progress
-from medmost.translation import Message, verbatim
+from medmost.translation import Message
 from medmost.translation import gettext as _
 
 app = typer.Typer()
 
 
 Values = Annotated[bool, typer.Option("--values", help="show policy numbers (personal data!)")]
-
-
-PART_BYTES = 32 * 1024 * 1024
-"""The maximum size of one request to the running process. A longer list is split."""
 
 
 @app.command("add")
@@ -79,21 +75,9 @@ def import_(
 
     with show_progress("file"):
         consents = read_consents(file)
-    ignored_columns(consents.unknown)
-    for header in consents.ambiguous:
-        message = _(
-            'The column "{header}" is read as the term of the consent. If it refers to the policy, rename it '
-            "to «Срок действия полиса»"
-        )
-        err.print(localized(message.format(header=header)), markup=False)
-    short_rows(consents.short)
+    for remark in remarks_on(consents):
+        err.print(localized(remark), markup=False)
     report: dict[str, Any] = {"skipped_sheets": consents.skipped} if consents.skipped else {}
-    for sheet in consents.skipped:
-        message = _('Sheet "{sheet}" was skipped').format(sheet=sheet["sheet"])
-        err.print(
-            localized(verbatim("{reason}: {sheet}").format(reason=message, sheet=Message.from_dict(sheet))),
-            markup=False,
-        )
     if dry_run:
         today = datetime.now(UTC).date()
         report["wordings"] = count_wordings((row["consent"] for row in consents.rows), today)
@@ -187,7 +171,7 @@ def _link(
         **(report or {}),
     }
     code = 1 if rejected_rows else 0
-    for number, part in enumerate(_parts(rows)):
+    for number, part in enumerate(parts_of(rows)):
         try:
             request = ImportLinks(rows=part, again=again, deliver=True, dry_run=dry_run, wait=True)
             exit_code, result = perform(config, request)
@@ -214,21 +198,6 @@ def _is_same_stream() -> bool:
         return os.path.sameopenfile(1, 2)
     except OSError:  # one of the streams is closed
         return False
-
-
-def _parts(rows: Iterable[dict[str, Any]]) -> Iterator[list[dict[str, Any]]]:
-    """Split the rows into as few parts as the size limit allows. An empty list yields one empty part."""
-    part: list[dict[str, Any]] = []
-    size = 0
-    for row in rows:
-        length = len(orjson.dumps(row)) + 1
-        if part and size + length > PART_BYTES:
-            yield part
-            part = []
-            size = 0
-        part.append(row)
-        size += length
-    yield part
 
 
 def _consent_of(file: Path) -> dict[str, Any]:
@@ -260,12 +229,21 @@ def print_links(rows: list[Link]) -> None:
         localized(_("account")),
         localized(_("policy")),
         translate("State"),
+        localized(_("consent text")),
+        localized(_("last day")),
     )
     for link in rows:
         cause = link.refusal or link.suspension
         state = LINK_STATE_LABELS[lang()].get(link.state, link.state)
         reason = f": {localized(Message.from_dict(cause))} ({cause['code']})" if cause else ""
-        listed.add_row(str(link.id), str(link.oid), link.policy_number, state + reason)
+        listed.add_row(
+            str(link.id),
+            str(link.oid),
+            link.policy_number,
+            state + reason,
+            Text(link.paper.text if link.paper else ""),
+            last_day_of(link.paper, lang()),
+        )
     out.print(listed)
     print_localized(_("Total: {count}").format(count=len(rows)))
 
@@ -273,30 +251,6 @@ def print_links(rows: list[Link]) -> None:
 def _line(rejected: dict[str, Any]) -> int:
     """Return the row's line in the file, or its row number if it has no line."""
     return int(rejected.get("line") or rejected["row"])
-
-
-def ignored_columns(names: list[str]) -> None:
-    """Print the names of the ignored columns to stderr."""
-    if names:
-        columns = ", ".join(f"«{name}»" for name in names)
-        err.print(
-            localized(_("Ignored columns: {columns}").format(columns=columns)),
-            markup=False,
-        )
-
-
-def short_rows(lines: list[int]) -> None:
-    """Print the numbers of the lines that have fewer cells than the header to stderr."""
-    if lines:
-        numbers = ", ".join(map(str, lines[:20])) + (" …" if len(lines) > 20 else "")
-        err.print(
-            localized(
-                _(
-                    "Lines shorter than the header, whose missing cells are treated as empty: {numbers}"
-                ).format(numbers=numbers)
-            ),
-            markup=False,
-        )
 
 
 def _not_checked(rows: list[dict[str, Any]], *, dry_run: bool) -> None:
@@ -369,14 +323,7 @@ def not_linked(result: dict[str, Any]) -> None:
     if unchecked := result.get("unchecked"):
         _not_checked(unchecked, dry_run="would_link" in result)
     if result["rounded"]:
-        err.print(
-            localized(
-                _(
-                    "A spreadsheet seems to have rounded all policy numbers: format the column as text and "
-                    "enter them again"
-                )
-            )
-        )
+        err.print(localized(ROUNDED))
     if result["later"]:
         err.print(
             localized(

@@ -145,10 +145,13 @@ class ConsentList(msgspec.Struct, frozen=True):
     """The withdrawals in the whole file, including those in hidden rows and on a sheet of withdrawals."""
 
 
-def read_consents(file: Path) -> ConsentList:
-    """Read a consent file. Raises Fatal MM-CLI-FILE with the location and reason of an error."""
+def read_consents(file: Path, content: bytes | None = None) -> ConsentList:
+    """Read a consent file, or the `content` of an upload with that name.
+
+    Raises Fatal MM-CLI-FILE with the location and reason of an error.
+    """
     try:
-        return _consents_in(file, stream_table(file, _column, NEEDED))
+        return _consents_in(file, stream_table(file, _column, NEEDED, content=content))
     except OSError as error:
         raise unreadable(file, error) from error
     except TableError as error:

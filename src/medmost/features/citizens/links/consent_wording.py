@@ -151,7 +151,7 @@ def is_current(text: str, today: date) -> bool:
     from medmost.domain.consent_periods import read_period  # slow to import
 
     period = read_period(text)
-    return not period.is_unreadable and period.includes(today)
+    return not period.is_unreadable and period.includes(today) and (period.signed or today) <= today
 
 
 @lru_cache(1024)
@@ -160,7 +160,9 @@ def is_withdrawal(text: str) -> bool:
     return _WITHDRAWN.search(_without_limits(text)) is not None
 
 
-def count_wordings(consents: Iterable[dict[str, Any]], today: date) -> list[dict[str, Any]]:
+def count_wordings(
+    consents: Iterable[dict[str, Any]], today: date, limit: int | None = None
+) -> list[dict[str, Any]]:
     """Return each distinct wording with its count and whether it is accepted, most frequent first."""
     return [
         {
@@ -168,7 +170,7 @@ def count_wordings(consents: Iterable[dict[str, Any]], today: date) -> list[dict
             "count": count,
             "accepted": is_consent({"text": text}) and is_current(text, today),
         }
-        for text, count in Counter(map(wording, consents)).most_common()
+        for text, count in Counter(map(wording, consents)).most_common(limit)
     ]
 
 

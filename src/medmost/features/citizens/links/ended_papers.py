@@ -7,7 +7,6 @@ from contextlib import suppress
 from medmost.app import App
 from medmost.domain.consent import AGE_SUSPENSIONS
 from medmost.domain.errors import Refused
-from medmost.features.citizens.links.create import rejection
 from medmost.features.citizens.links.earlier_consents import existing_links, with_listed_dates
 from medmost.features.citizens.links.row_validation import ConsentRow
 from medmost.features.citizens.links.schemas import ImportLinks
@@ -17,7 +16,20 @@ from medmost.store.records.links import StoredLink
 from medmost.store.transaction import Transaction, lock_exclusive
 from medmost.sync.commit import review_links
 from medmost.sync.pairs.authorization import expiry_of
+from medmost.translation import Message
 from medmost.translation import gettext as _
+
+
+class SuspendsLink(Refused):
+    """The rejection of a row that withdraws or ends the consent of a link."""
+
+    link: int
+
+
+def suspension_error(link: int, code: str, message: Message, field: str | None) -> SuspendsLink:
+    error = SuspendsLink(code, message, field=field)
+    error.link = link
+    return error
 
 
 def end_links(
@@ -32,7 +44,7 @@ def end_links(
         lock_exclusive(tx)
     existing = existing_links(tx, context, rows)
     ended: dict[int, StoredLink] = {}
-    extended = {}
+    extended: dict[int, Refused] = {}
     message = _("{error}. Link {id} was created from this row, so the import suspends it")
     for row in rows:
         link = existing.get(row.row_number)
@@ -44,8 +56,8 @@ def end_links(
             link.age_limited = True
             ended[link.id] = link
             error = errors[row.row_number]
-            extended[row.row_number] = rejection(
-                error.code, message.format(error=error, id=link.id), error.field
+            extended[row.row_number] = suspension_error(
+                link.id, error.code, message.format(error=error, id=link.id), error.field
             )
     if ended and not request.dry_run:
         links.save(tx, context.cipher, list(ended.values()))

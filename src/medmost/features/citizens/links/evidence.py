@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from medmost.domain.identity import ATTRIBUTES
+from medmost.domain.identity import ATTRIBUTES, Person
 from medmost.domain.record import BOTH, POLICY
 from medmost.store.records import links, pairs
 from medmost.store.transaction import Transaction
@@ -10,19 +10,24 @@ from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.policy_identity import person_at
 
 
-def differing_attributes(tx: Transaction, context: Context, link: links.StoredLink) -> list[str]:
-    """Return the attributes in which a stored policy contradicts the person who consented."""
-    if link.holder is None or link.suspension is None or link.state != "active":
-        return []
+def current_holders(tx: Transaction, context: Context, link: links.StoredLink) -> list[Person]:
+    """Return the people whom the link's policies describe in both systems."""
     ids = pairs.ids_of_patient(tx, links.patient_index(context.cipher, link.policy_number), [POLICY])
     rows = pairs.by_ids(tx, context.cipher, [*ids, link.policy_pair or 0]).values()
-    people = [
+    return [
         person
         for row in rows
         if not row.pair.closed
         for side in BOTH
         if (person := person_at(context, row, side))
     ]
+
+
+def differing_attributes(tx: Transaction, context: Context, link: links.StoredLink) -> list[str]:
+    """Return the attributes in which a stored policy contradicts the person who consented."""
+    if link.holder is None or link.suspension is None or link.state != "active":
+        return []
+    people = current_holders(tx, context, link)
     return [
         name
         for name in ATTRIBUTES

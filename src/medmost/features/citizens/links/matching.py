@@ -20,6 +20,7 @@ from medmost.systems.gosuslugi.policy_holders import EsiaPolicyHolder
 async def policy_at(context: Context, database: Database, system: System, number: str) -> Fields | None:
     """Fetch a policy by its current or previous number. Return None unless exactly one matches.
 
+    A card that was merged into another of the matching cards does not count, unless it is another person's.
     Errors from the `System` are propagated.
     """
     mapping = context.mappings[POLICY]
@@ -29,8 +30,17 @@ async def policy_at(context: Context, database: Database, system: System, number
         for ref in await database.read(lambda tx: _known_refs(tx, context, system.side, number)):
             observation = await system.read(POLICY, ref)
             found += [observation] if observation is not None and not observation.gone else []
-    docs = [record.doc for record in found if record.doc is not None]
-    return mapping.read(system.side, docs[0]).fields if len(docs) == 1 else None
+    docs = {record.ref: record.doc for record in found if record.doc is not None}
+    cards = {ref: mapping.read(system.side, doc).fields for ref, doc in docs.items()}
+
+    def is_merged(ref: str) -> bool:
+        survivor = str(docs[ref].get(mapping.kind.moved_to or "", ""))
+        if survivor == ref or survivor not in cards:
+            return False
+        return same_person(person_of(cards[ref]), person_of(cards[survivor])).answer != "different"
+
+    current = [card for ref, card in cards.items() if not is_merged(ref)]
+    return current[0] if len(current) == 1 else None
 
 
 def person_of_holder(holder: EsiaPolicyHolder, number: str) -> Person:

@@ -73,6 +73,8 @@ def listed_consent(row: Row, today: date) -> ListedConsent:
     if signed := _signing_date(row, today):
         consent[SIGNING_DAY] = signed.isoformat()
     text = read_period(wording(consent))
+    if text.signed and text.signed > today:
+        raise Refused(NOT_IN_EFFECT, _("the date of signing is in the future"), field="consent")
     start = paper_day(consent)
     periods = [("consent", text), ("expires_on", read_period(cell(row, "expires_on"), is_term=True))]
     periods += [("expires_on", read_period(term, is_term=True)) for term in row.get("terms") or ()]

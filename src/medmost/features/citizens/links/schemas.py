@@ -4,12 +4,21 @@ from __future__ import annotations
 
 from typing import Annotated, Any, Final
 
-from msgspec import UNSET, Meta, Struct, UnsetType
+from msgspec import UNSET, Meta, Struct, UnsetType, field
 
-from medmost.operations.base import Request, Short, WriteOperation, operation
+from medmost.operations.base import LocalizedText, Request, Short, WriteOperation, operation
 from medmost.operations.rights import Right
 
 STATES: Final = ("active", "suspended", "waiting", "refused", "revoked")
+
+
+class PaperConsent(Struct, frozen=True, kw_only=True):
+    """A link's current paper. It ends after `last_day` or at `until_age`. Dates are YYYY-MM-DD."""
+
+    text: str
+    signed_on: str | None = None
+    last_day: str | None = None
+    until_age: int | None = None
 
 
 class Link(Struct, kw_only=True):
@@ -17,7 +26,7 @@ class Link(Struct, kw_only=True):
 
     `state` is one of `STATES`. A link is `waiting` until EMIAS is available to verify it, and `refused` if
     that verification fails, with the reason in `refusal`. A `suspended` link sends nothing, for the reason in
-    `suspension`.
+    `suspension`. `paper` is missing if the consent was given online.
     """
 
     id: int
@@ -27,6 +36,7 @@ class Link(Struct, kw_only=True):
     created_at: float
     refusal: dict[str, str] | None = None
     suspension: dict[str, str] | UnsetType = UNSET
+    paper: PaperConsent | UnsetType = UNSET
 
 
 class LinkEvidence(Struct):
@@ -75,7 +85,8 @@ class FindLinks(Request[list[Link]]):
 class RejectedRow(Struct, kw_only=True):
     """A rejected row with the reason and the masked policy number.
 
-    `row` is its position in the request, and `line` is its line number in the file.
+    `row` is its position in the request, and `line` is its line number in the file. `suspends` is the ID
+    of the link whose consent the row withdraws or ends.
     """
 
     row: int
@@ -86,6 +97,7 @@ class RejectedRow(Struct, kw_only=True):
     code: str
     ru: str
     en: str
+    suspends: int | UnsetType = UNSET
 
 
 class Linked(Struct, kw_only=True):
@@ -124,6 +136,73 @@ class ImportLinks(WriteOperation[Linked]):
 
     def exit_code(self, response: Linked) -> int:
         return 1 if response.refused else 0
+
+
+class Wording(Struct):
+    """A text in a list, the number of its rows, and whether it counts as a consent."""
+
+    text: str
+    count: int
+    accepted: bool
+
+
+class UploadCounts(Struct):
+    """The numbers of new links, of rows by their result, and of suspended links."""
+
+    linked: int = 0
+    present: int = 0
+    rejected: int = 0
+    unchecked: int = 0
+    suspended: int = 0
+
+
+class Upload(Struct, kw_only=True):
+    """A user's uploaded list of consents.
+
+    `state` is `checking` and then `preview` or `failed`. After a confirmation, it is `importing` and then
+    `done` or `interrupted`. `done` of `total` rows have been processed. `refused` is a page of the rejected
+    rows, and `more` is the `after` of the next page.
+    """
+
+    id: str
+    name: str
+    state: str = "checking"
+    done: int = 0
+    total: int = 0
+    counts: UploadCounts = field(default_factory=UploadCounts)
+    refused: list[RejectedRow] = []
+    more: int | None = None
+    remarks: list[LocalizedText] = []
+    wordings: list[Wording] = []
+    statuses: list[Wording] = []
+    error: dict[str, str] | None = None
+
+
+@operation("link.upload", Right.LINKS)
+class UploadConsents(WriteOperation[Upload]):
+    """Upload a list of consents for a preview
+
+    `content` is a file in any format of `medmost link import`. It replaces the user's previous upload.
+    """
+
+    name: Short
+    content: bytes
+
+
+@operation("link.upload_show", Right.LINKS)
+class ShowUpload(Request[Upload | None]):
+    """Get the progress, the preview or the result of your uploaded list"""
+
+    user: str = "operator"
+    after: int | None = None
+
+
+@operation("link.upload_decide", Right.LINKS)
+class DecideUpload(WriteOperation[Upload | None]):
+    """Import or discard your uploaded list"""
+
+    id: Short
+    confirmed: bool
 
 
 class Followed(Struct):

@@ -5,12 +5,16 @@ from __future__ import annotations
 import asyncio
 from functools import partial
 
+from msgspec import UNSET
+
 from medmost.app import App
-from medmost.domain.consent import Suspension
+from medmost.domain.consent import LAST_DAY, SIGNING_DAY, UNTIL_AGE, Suspension
+from medmost.domain.consent_papers import without_added_keys, wording
 from medmost.domain.errors import Fatal
+from medmost.domain.reasons import similar_linked_policy
 from medmost.domain.values import parse
 from medmost.features.citizens.links.consent_terms import consequences_of, store_receipt, terms_of
-from medmost.features.citizens.links.evidence import differing_attributes
+from medmost.features.citizens.links.evidence import current_holders, differing_attributes
 from medmost.features.citizens.links.schemas import (
     STATES,
     ConfirmLink,
@@ -21,12 +25,17 @@ from medmost.features.citizens.links.schemas import (
     Link,
     LinkEvidence,
     ListLinks,
+    PaperConsent,
     Revoked,
     RevokeLink,
 )
 from medmost.features.common.service import append_journal_entry
+from medmost.features.records.pairs.identity import describe_identity
 from medmost.features.records.pairs.search import patients_with_snils
 from medmost.logging import mask_user_text
+from medmost.operations.effects import Effect, Loss
+from medmost.operations.rights import Right
+from medmost.operations.viewer import viewer_may
 from medmost.store.controls import task_items
 from medmost.store.records import links, patients
 from medmost.store.transaction import Transaction
@@ -35,6 +44,7 @@ from medmost.sync.engine.recovery import withdraw_durably
 from medmost.sync.identity import link_review
 from medmost.sync.matching import link_checks
 from medmost.sync.matching.link_extension import compare_linked, record_holder_decision
+from medmost.sync.pairs.working_set import WorkingSet
 from medmost.translation import gettext as _
 
 LIST_PART = 500
@@ -96,11 +106,28 @@ def _line(link: links.StoredLink, *, values: bool = False) -> Link:
         policy_number=number,
         created_at=link.created_at,
         refusal=link.rejection,
+        paper=paper_of(link, values=values) or UNSET,
     )
     if link.suspension is not None:
         line.state = "suspended" if link.state == "active" else link.state
         line.suspension = {"code": link.suspension.value, "ru": link.suspension.ru, "en": link.suspension.en}
     return line
+
+
+def paper_of(link: links.StoredLink, *, values: bool = False) -> PaperConsent | None:
+    """Return the link's current paper, if any. Without `values`, personal numbers in its text are masked."""
+    consent = link.consent
+    if consent.get("by") == "esia":
+        return None
+    # The name of a scan often contains the patient's.
+    details = without_added_keys(consent) if values or viewer_may(Right.LINKS) else {}
+    text = wording(consent) or str(details.get("file") or " ".join(map(str, details.values())))
+    return PaperConsent(
+        text=text if values else mask_user_text(text),
+        signed_on=consent.get(SIGNING_DAY),
+        last_day=consent.get(LAST_DAY),
+        until_age=consent.get(UNTIL_AGE),
+    )
 
 
 async def find_links(app: App, request: FindLinks) -> list[Link]:
@@ -137,6 +164,16 @@ def masked(key: str) -> str:
     return f"{prefix}{'*' * max(len(key) - len(prefix) - 4, 4)}{key[-4:]}"
 
 
+def follow_effect(tx: Transaction, app: App, request: FollowLink) -> Effect:
+    """Name both policies and the people whom they describe."""
+    row = app.context.load_pairs(tx, [request.pair]).get(request.pair)
+    if row is None or (linked := similar_linked_policy(row.pair)) is None:
+        message = _("pair {pair} is not awaiting an identity check")
+        raise Fatal("MM-CLI-NOTHELD", message.format(pair=request.pair))
+    people = describe_identity(WorkingSet(tx, app.context), row, []).seen
+    return Effect((f"policy {request.pair} follows {linked} {people}",))
+
+
 async def follow_link(app: App, request: FollowLink) -> Followed:
     """Record whether a new policy belongs to a linked patient. If `same` is true, the link moves to it.
 
@@ -145,18 +182,35 @@ async def follow_link(app: App, request: FollowLink) -> Followed:
     pair = request.pair
     same = request.same
 
-    def decide(tx: Transaction) -> bool:
-        is_recorded = record_holder_decision(tx, app.context, pair, same=same, actor=request.actor)
-        if is_recorded:
-            task_items.end_waits(tx, [pair])
-        return is_recorded
+    def decide(tx: Transaction) -> None:
+        request.confirm(follow_effect(tx, app, request))
+        record_holder_decision(tx, app.context, pair, same=same, actor=request.actor)
+        task_items.end_waits(tx, [pair])
 
-    if not await app.database.write(decide):
-        raise Fatal("MM-CLI-NOTHELD", _("pair {pair} is not awaiting an identity check").format(pair=pair))
+    await app.database.write(decide)
     if same and not app.engine.running:
         await app.engine.poll_once([])  # read the backlog for the new number
         await app.engine.run_until_idle()
     return Followed(pair, same)
+
+
+def resume_effect(tx: Transaction, app: App, request: ConfirmLink) -> Effect:
+    """Name the suspension, and the people whom a confirmation accepts as the holder."""
+    link = _suspended_link(tx, app, request.id)
+    holders = repr(sorted(set(map(repr, current_holders(tx, app.context, link)))))
+    version = f"{link.suspension} {link.suspended_at} {app.context.cipher.blind('holders', holders).hex()}"
+    text = _(
+        "The held records will be sent to this account. Continue only if the clinic has confirmed that the "
+        "policy belongs to the person who consented."
+    )
+    return Effect((f"link {link.id} {version}",), losses=(Loss("suspension", text),))
+
+
+def _suspended_link(tx: Transaction, app: App, id_: int) -> links.StoredLink:
+    link = links.by_id(tx, app.context.cipher, id_)
+    if link is None or link.state != "active" or link.suspension is None:
+        raise Fatal("MM-LINK-NONE", _("there is no suspended link {id}").format(id=id_))
+    return link
 
 
 async def confirm_link(app: App, request: ConfirmLink) -> Link:
@@ -169,9 +223,8 @@ async def confirm_link(app: App, request: ConfirmLink) -> Link:
 
     def confirm(tx: Transaction) -> Link:
         context = app.context
-        before = links.by_id(tx, context.cipher, request.id)
-        if before is None or before.state != "active" or before.suspension is None:
-            raise Fatal("MM-LINK-NONE", _("there is no suspended link {id}").format(id=request.id))
+        before = _suspended_link(tx, app, request.id)
+        request.confirm(resume_effect(tx, app, request))
         dropped = link_checks.confirm_link(tx, context, request.id, request.actor)
         after = links.by_id(tx, context.cipher, request.id) or before
         if (cause := after.suspension) is not None and before.suspension != Suspension.DECEASED:

@@ -9,7 +9,7 @@ from litestar.response import Redirect
 
 from medmost.auth.roles import Right
 from medmost.domain.errors import Fatal, MedmostError
-from medmost.features.citizens.links.choices import LINK_STATE_LABELS
+from medmost.features.citizens.links.choices import LINK_STATE_LABELS, last_day_of
 from medmost.features.citizens.links.schemas import (
     STATES,
     ConfirmLink,
@@ -18,13 +18,15 @@ from medmost.features.citizens.links.schemas import (
     ImportLinks,
     ListLinks,
     RevokeLink,
+    ShowUpload,
 )
 from medmost.features.records.pairs.choices import ATTRIBUTE_LABELS
 from medmost.features.records.pairs.schemas import ListClinics
 from medmost.translation import Message
+from medmost.translation import gettext as _
 from medmost.web.filters import date_range_filter, integer_filter, list_address, parse_filters, return_address
 from medmost.web.guards import WebRequest
-from medmost.web.params import LIST_PAGE_SIZE, Id, Ports
+from medmost.web.params import LIST_PAGE_SIZE, Id, Ports, current_user
 from medmost.web.ports import ConsolePorts
 from medmost.web.rendering import render_screen
 
@@ -48,6 +50,8 @@ async def _page(
         **date_range_filter(filters),
     )
     rows = await ports.run(query)
+    suspended = [link.id for link in rows if link.state == "suspended"]
+    resume_effects = dict(zip(suspended, await ports.effects([*map(ConfirmLink, suspended)]), strict=True))
     exported = {
         "state": query.state,
         "clinic": query.clinic,
@@ -69,8 +73,11 @@ async def _page(
         entered=form.get("entered") or {},
         invalid_field=form.get("invalid_field"),
         evidence=await ports.run(ExplainLinks([link.id for link in rows[:LIST_PAGE_SIZE]])),
+        resume_effects=resume_effects,
         attribute_labels=ATTRIBUTE_LABELS,
         link_state_labels=LINK_STATE_LABELS,
+        last_day_of=last_day_of,
+        upload=await ports.run(ShowUpload(current_user(request).name)),
     )
 
 
@@ -95,6 +102,9 @@ async def add(request: WebRequest, ports: Ports) -> Response[str] | Redirect:
     entered = {
         name: str(form.get(name, "")).strip() for name in ("oid", "policy_number", "birth_date", "paper")
     }
+    if not entered["birth_date"]:  # an import would skip the comparison
+        error = Fatal("MM-LINK-BORN", _("a birth date must have the format DD.MM.YYYY"))
+        return await _page(request, ports, error, entered=entered, invalid_field="birth_date")
     row = entered | {"consent": {"paper": entered["paper"]}}
     linked = await ports.run(ImportLinks([row | {"explicit": True}], deliver=True))
     if linked.refused:

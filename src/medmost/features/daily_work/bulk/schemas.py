@@ -122,8 +122,9 @@ class ApproveBulk(WriteOperation[Bulk]):
 class UndoBulk(WriteOperation[Bulk]):
     """Undo a bulk decision on conflicts
 
-    If the decisions have not been sent yet, the conflicts are reopened. Otherwise, the values that they
-    replaced are restored.
+    If the decisions have not been sent yet, the conflicts are reopened. Otherwise, the system whose
+    values they replaced gets them back first. If a second user approved the action, that needs approval too,
+    and the response is the new proposal.
     """
 
     id: int

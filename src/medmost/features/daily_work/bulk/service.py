@@ -7,6 +7,7 @@ executed, it is skipped and reported in the result.
 from __future__ import annotations
 
 from collections import Counter
+from contextlib import suppress
 from functools import partial
 from typing import Any, Final
 
@@ -14,7 +15,8 @@ from msgspec import UNSET, convert, structs, to_builtins
 
 from medmost.app import App
 from medmost.domain.errors import Fatal, MedmostError
-from medmost.domain.record import Side
+from medmost.domain.merge import WHOLE_RECORD
+from medmost.domain.record import SYSTEM_NAMES, Side
 from medmost.features.common.service import (
     append_journal_entry,
     build_record_filter,
@@ -36,22 +38,34 @@ from medmost.features.daily_work.bulk.schemas import (
 )
 from medmost.features.daily_work.safety_stops import service as safety_stops
 from medmost.features.records.conflicts import grouping
-from medmost.features.records.conflicts.restore_service import restore
-from medmost.features.records.conflicts.schemas import ResolveAlike, ResolveConflict, RestoreValue
-from medmost.features.records.conflicts.service import conflict_line, decide, undo, undo_until
-from medmost.features.records.failed_deliveries.service import retry_or_drop
+from medmost.features.records.conflicts.decision_effects import deletion_by, effect_of_stopping
+from medmost.features.records.conflicts.restore_service import revert, revertible
+from medmost.features.records.conflicts.schemas import ResolveAlike, ResolveConflict
+from medmost.features.records.conflicts.service import (
+    conflict_line,
+    decide,
+    decision_effect,
+    presence_of,
+    undo,
+)
+from medmost.features.records.failed_deliveries import service as failed_deliveries
+from medmost.features.records.failed_deliveries.schemas import DropFailedDeliveries, RetryFailedDeliveries
 from medmost.features.records.pairs.release_service import release_pair
 from medmost.features.records.pairs.schemas import MANUAL_REVIEW_STATES, ReleasePair
 from medmost.features.records.pairs.service import pair_line
-from medmost.operations.base import decode
+from medmost.operations.base import WriteOperation, decode
+from medmost.operations.effects import ASK, Damage, Effect, Loss, Unconfirmed, total_damage
 from medmost.store.controls import bulk_proposals
+from medmost.store.controls.bulk_proposals import RELEASE_ACTION
 from medmost.store.controls.bulk_proposals import BulkProposal as StoredBulk
 from medmost.store.records import conflicts, deliveries, pairs
+from medmost.store.records.conflicts import StoredConflict
 from medmost.store.transaction import Transaction
 from medmost.translation import gettext as _
 
 ACTIONS: Final = ("conflicts.resolve", "dead.retry", "dead.drop", "pairs.release")
-TWO_USER_ACTIONS: Final = ("conflicts.resolve", "dead.drop", safety_stops.RELEASE_ACTION)
+UNDO_ACTION: Final = "conflicts.undo"
+TWO_USER_ACTIONS: Final = ("conflicts.resolve", UNDO_ACTION, "dead.drop", RELEASE_ACTION)
 """Actions that permanently discard a value or a record, so their author cannot approve them."""
 MAX_WITHOUT_APPROVAL: Final = 100
 """The maximum number of similar conflicts that one user can resolve without approval."""
@@ -65,7 +79,7 @@ async def propose_bulk(app: App, request: ProposeBulk) -> BulkPreview:
 
     Raises:
         Fatal: MM-BULK-ACT if the action is unknown or its decision is missing or invalid. MM-BULK-NOTHING if
-            no items match.
+            no items match. MM-CONFLICT-FIELD if a selected conflict needs `take`.
     """
     action = request.act
     parameters = {
@@ -86,25 +100,66 @@ async def propose_bulk(app: App, request: ProposeBulk) -> BulkPreview:
 
     def write(tx: Transaction) -> StoredBulk:
         eligible = _eligible_items(tx, app, request, kinds)
-        items = [id_ for id_ in request.ids if id_ in eligible] if request.ids else list(eligible)
+        items = [id_ for id_ in dict.fromkeys(request.ids or eligible) if id_ in eligible]
+        if action == "conflicts.resolve" and not request.take:
+            on_fields = [id_ for id_ in items if not eligible[id_].endswith(f".{WHOLE_RECORD}")]
+            if on_fields != items and (request.ids or not on_fields):
+                raise Fatal(
+                    "MM-CONFLICT-FIELD", _("for a conflict on a whole record, choose one of the systems")
+                )
+            items = on_fields
         if not items:
             raise Fatal("MM-BULK-NOTHING", _("no records match this action"))
-        now = app.context.clock.now()
-        counts = dict(Counter(eligible[id_] for id_ in items))
-        bulk = StoredBulk(
-            act=action,
-            number=len(items),
-            proposed_by=request.actor,
-            proposed_at=now,
-            items=items,
-            how=parameters,
-            sums=counts,
+        return _store_proposal(
+            tx, app, request, action, {id_: eligible[id_] for id_ in items}, parameters=parameters
         )
-        bulk.id = bulk_proposals.propose(tx, app.context.cipher, bulk)
-        _write_journal_entry(tx, app, "bulk.propose", request.actor, bulk)
-        return bulk
 
     return await _preview(app, await app.database.write(write), 0)
+
+
+def _store_proposal(
+    tx: Transaction,
+    app: App,
+    request: WriteOperation[Any],
+    action: str,
+    items: dict[Any, str],
+    *,
+    parameters: dict[str, Any],
+) -> StoredBulk:
+    """Store a proposal for the items, which map to their kinds. A repeat returns the pending proposal."""
+    bulk = StoredBulk(
+        act=action,
+        number=len(items),
+        proposed_by=request.actor,
+        proposed_at=app.context.clock.now(),
+        items=list(items),
+        how=parameters,
+        sums=dict(Counter(items.values())),
+    )
+    if same := bulk_proposals.find_same(tx, app.context.cipher, bulk):
+        request.applied[:] = [Effect()]
+        return same
+    bulk.damage = _removals(tx, app, bulk)
+    bulk.id = bulk_proposals.propose(tx, app.context.cipher, bulk)
+    _write_journal_entry(tx, app, "bulk.propose", request.actor, bulk)
+    return bulk
+
+
+def _removals(tx: Transaction, app: App, bulk: StoredBulk) -> dict[str, list[Any]]:
+    """Return what each item would now delete or withdraw, in the form of `StoredBulk.damage`."""
+    damage: dict[str, tuple[Damage, ...]] = {}
+    if bulk.act == RELEASE_ACTION:
+        damage = safety_stops.proposed_deletions(tx, app, bulk)
+    elif bulk.act == "dead.drop":
+        damage = failed_deliveries.damage_by_delivery(tx, app, bulk.items)
+    elif bulk.act == "conflicts.resolve" and any(name.endswith(f".{WHOLE_RECORD}") for name in bulk.sums):
+        stored = conflicts.by_ids(tx, app.context.cipher, bulk.items)
+        rows = pairs.by_ids(tx, app.context.cipher, [conflict.pair for conflict in stored])
+        for conflict in stored:
+            presence = presence_of(rows[conflict.pair]) if conflict.pair in rows else {}
+            if deletion := deletion_by(bulk.how.get("take"), conflict.kind, conflict.field, presence):
+                damage[str(conflict.id)] = (deletion,)
+    return {id_: [structs.astuple(part) for part in parts] for id_, parts in damage.items() if parts}
 
 
 async def list_bulks(app: App, _: ListBulks) -> list[Bulk]:
@@ -141,14 +196,24 @@ async def approve_bulk(app: App, request: ApproveBulk) -> Bulk:
     """Approve and execute a proposal. `result` lists the skipped items with their error codes.
 
     Raises:
-        Fatal: MM-BULK-NONE if the proposal does not exist. MM-BULK-OVER if it is already closed. MM-BULK-SAME
-            if another user must approve it. MM-BULK-ERASED if its decision was erased. For MM-BULK-STALE, see
-            `safety_stops.service.check_proposal`.
+        Fatal: See `approval_effect`.
     """
-    bulk = await _get_proposal(app, request.id)
-    actor = request.actor
-    if bulk.act in TWO_USER_ACTIONS and actor == bulk.proposed_by:
+    request.confirm(await app.database.read(lambda tx: approval_effect(tx, app, request)))
+    return await execute_proposal(app, request.id, request.actor, undo=request.undo)
+
+
+def approval_effect(tx: Transaction, app: App, request: ApproveBulk) -> Effect:
+    """Return the effect of a proposal as it was made. An item that has changed since is skipped later.
+
+    Raises:
+        Fatal: MM-BULK-NONE if the proposal does not exist. MM-BULK-OVER if it is already closed. MM-BULK-SAME
+            if another user must approve it. MM-BULK-ERASED if its decision was erased.
+    """
+    bulk = _load_proposal(tx, app, request.id)
+    if bulk.act in TWO_USER_ACTIONS and request.actor == bulk.proposed_by:
         raise Fatal("MM-BULK-SAME", _("this action affects many records: another shift lead must approve it"))
+    if bulk.state != bulk_proposals.PROPOSED:
+        raise Fatal("MM-BULK-OVER", _("this proposal is already closed"))
     if bulk.act == "conflicts.resolve" and not {"take", "leave", "value"} & set(bulk.how):
         raise Fatal(
             "MM-BULK-ERASED",
@@ -157,9 +222,26 @@ async def approve_bulk(app: App, request: ApproveBulk) -> Bulk:
                 "withdraw the proposal and create a new one"
             ),
         )
-    if bulk.act == safety_stops.RELEASE_ACTION:
-        await app.database.read(lambda tx: safety_stops.check_proposal(tx, app, bulk))
-    return await execute_proposal(app, bulk.id, actor, undo=request.undo)
+    removals = _removals(tx, app, bulk) if bulk.damage is None else bulk.damage
+    damage = [Damage(*part) for parts in removals.values() for part in parts]
+    losses: tuple[Loss, ...] = (failed_deliveries.UNSENT,) if bulk.act == "dead.drop" else ()
+    if bulk.act == RELEASE_ACTION and "only" not in bulk.how:
+        text = _("Also sends the other changes that the safety stop held at the time of the proposal.")
+        losses = (Loss("stop", text),)
+    return Effect((f"proposal {bulk.id}",), total_damage(damage + _overwrites(bulk)), losses)
+
+
+def _overwrites(bulk: StoredBulk) -> list[Damage]:
+    """Return the values that a decision on fields, or its undoing, replaces."""
+    if not bulk.act.startswith("conflicts.") or bulk.how.get("leave"):
+        return []
+    sides = [Side(bulk.how["take"]).other] if bulk.how.get("take") else list(Side)
+    return [
+        Damage("overwrite", side.value, name.partition(".")[0], count)
+        for name, count in bulk.sums.items()
+        if not name.endswith(f".{WHOLE_RECORD}")
+        for side in sides
+    ]
 
 
 async def execute_proposal(app: App, id_: int, actor: str, *, undo: bool = False) -> Bulk:
@@ -172,7 +254,7 @@ async def execute_proposal(app: App, id_: int, actor: str, *, undo: bool = False
     await _close_proposal(app, bulk, bulk_proposals.DONE, actor)
     done_count = 0
     skipped = list[dict[str, Any]]()
-    batch_size = bulk.number if bulk.act == safety_stops.RELEASE_ACTION else BATCH_SIZE
+    batch_size = bulk.number if bulk.act == RELEASE_ACTION else BATCH_SIZE
     undo = undo and bulk.act == "conflicts.resolve" and app.config.console.undo_seconds > 0
     for start in range(0, bulk.number, batch_size):
         batch = bulk.items[start : start + batch_size]
@@ -183,6 +265,11 @@ async def execute_proposal(app: App, id_: int, actor: str, *, undo: bool = False
     if undo:
         bulk.result["until"] = app.context.clock.now() + app.config.console.undo_seconds
     await app.database.write(lambda tx: bulk_proposals.update_body(tx, app.context.cipher, bulk))
+    if bulk.act == UNDO_ACTION:
+        with suppress(Fatal):  # the undone action may have expired
+            await app.database.write(
+                lambda tx: _record_undo(tx, app, bulk.how["bulk"], actor, count=done_count, failed=skipped)
+            )
     if undo:
         app.wakeup.notify("deliver.gosuslugi", "deliver.emias")
     else:
@@ -200,68 +287,149 @@ async def resolve_alike(app: App, request: ResolveAlike) -> Bulk:
         Fatal: MM-CONFLICT-GONE if the conflict is no longer open.
     """
 
-    def read(tx: Transaction) -> list[int]:
-        conflict = conflicts.by_id(tx, app.context.cipher, request.id)
-        if conflict is None or conflict.state != "open":
-            raise Fatal("MM-CONFLICT-GONE", _("there is no open conflict {id}").format(id=request.id))
-        groups = grouping.group_similar(tx, app, conflict.kind, conflict.field)
-        return groups.get(grouping.signature(conflict), [conflict.id])
-
-    ids = await app.database.read(read)
+    conflict, ids, effect = await app.database.read(lambda tx: _similar_group(tx, app, request))
+    request.confirm(effect)
     proposal = ProposeBulk(
         act="conflicts.resolve",
+        kind=conflict.kind,
         ids=list(ids),
         take=Side(request.take).value,
         reason=request.reason,
         actor=request.actor,
     )
     bulk = await propose_bulk(app, proposal)
-    return (
-        await execute_proposal(app, bulk.id, request.actor, undo=request.undo)
-        if len(ids) <= MAX_WITHOUT_APPROVAL
-        else bulk
+    if len(ids) > MAX_WITHOUT_APPROVAL:
+        request.applied[:] = proposal.applied  # a repeat proposes nothing
+        return bulk
+    return await execute_proposal(app, bulk.id, request.actor, undo=request.undo)
+
+
+def alike_effect(tx: Transaction, app: App, request: ResolveAlike) -> Effect:
+    return _similar_group(tx, app, request)[2]
+
+
+def _similar_group(
+    tx: Transaction, app: App, request: ResolveAlike
+) -> tuple[StoredConflict, list[int], Effect]:
+    """Return a conflict, the IDs of its group and the effect of the decision on them."""
+    take = request.take
+    conflict = conflicts.by_id(tx, app.context.cipher, request.id)
+    if conflict is None or conflict.state != "open":
+        raise Fatal("MM-CONFLICT-GONE", _("there is no open conflict {id}").format(id=request.id))
+    if conflict.field == WHOLE_RECORD:  # it has no similar ones
+        return conflict, [conflict.id], decision_effect(tx, app, ResolveConflict(id=conflict.id, take=take))
+    groups = grouping.group_similar(tx, app, conflict.kind, conflict.field)
+    ids = groups.get(grouping.signature(conflict), [conflict.id])
+    summary = _("Keeps the value of {system} in similar conflicts: {count}.").format(
+        system=SYSTEM_NAMES[take], count=len(ids)
     )
+    if len(ids) > MAX_WITHOUT_APPROVAL:  # the approver reviews the list
+        return conflict, ids, Effect((f"like conflict {conflict.id}: propose {take}",), summary=summary)
+    damage = Damage("overwrite", Side(take).other.value, conflict.kind, len(ids))
+    return conflict, ids, Effect(tuple(f"conflict {id_}: {take}" for id_ in ids), (damage,), summary=summary)
 
 
 async def undo_bulk(app: App, request: UndoBulk) -> Bulk:
-    """Undo all decisions of a bulk action. `result` lists the failed items with their error codes.
+    """Stop the decisions of a bulk action, or return each system to its earlier state.
+
+    If the action needed a second user and can no longer be stopped, return a new proposal that undoes it.
 
     Raises:
-        Fatal: MM-BULK-NONE if the proposal does not exist. MM-BULK-OVER if it did not resolve conflicts or
-            has already been undone.
+        Fatal: See `undo_effect`.
     """
-    bulk = await _get_proposal(app, request.id)
+
+    def propose(tx: Transaction) -> tuple[StoredBulk, StoredBulk | None]:
+        bulk, items = _undoable(tx, app, request.id)
+        request.confirm(_effect_of_undoing(bulk, items))
+        if items is None:
+            return bulk, None
+        parameters = {"take": bulk.how["take"], "bulk": bulk.id, "by": bulk.decided_by}
+        return bulk, _store_proposal(tx, app, request, UNDO_ACTION, items, parameters=parameters)
+
+    bulk, proposal = await app.database.write(propose)
+    if proposal is None:
+        return await _stop_decisions(app, bulk, request.actor)
+    if _had_second_user(bulk):
+        return Bulk(**_bulk_fields(app, proposal))
+    await execute_proposal(app, proposal.id, request.actor)
+    return Bulk(**_bulk_fields(app, await _get_proposal(app, bulk.id)))
+
+
+def undo_effect(tx: Transaction, app: App, request: UndoBulk) -> Effect:
+    """Return the effect of undoing a bulk action.
+
+    Raises:
+        Fatal: MM-BULK-NONE if the proposal does not exist. MM-BULK-OVER if no decision can be undone.
+    """
+    return _effect_of_undoing(*_undoable(tx, app, request.id))
+
+
+def _undoable(tx: Transaction, app: App, id_: int) -> tuple[StoredBulk, dict[int, str] | None]:
+    """Return a bulk action and the conflicts that can be reverted, or None for them if it can be stopped."""
+    bulk = _load_proposal(tx, app, id_)
+    if bulk.act == "conflicts.resolve" and bulk.state == bulk_proposals.DONE:
+        if _bulk_fields(app, bulk)["undo_until"]:
+            return bulk, None
+        take = bulk.how.get("take")
+        if take and (items := revertible(tx, app, _executed_items(bulk), take, bulk.decided_by)):
+            return bulk, items
+    raise Fatal("MM-BULK-OVER", _("there is nothing to undo"))
+
+
+def _effect_of_undoing(bulk: StoredBulk, items: dict[int, str] | None) -> Effect:
+    if items is None:
+        return effect_of_stopping(bulk.id)
+    if _had_second_user(bulk):
+        summary = _("Proposes to restore the previous values. A shift lead must approve it.")
+        return Effect((f"proposal {bulk.id}: propose to undo",), summary=summary)
+    system = Side(bulk.how["take"]).other.value
+    return Effect(
+        tuple(f"conflict {id_}: undo" for id_ in items),
+        total_damage(Damage("overwrite", system, kind) for kind in items.values()),
+        summary=_("Restores the previous values, and reopens the conflicts."),
+    )
+
+
+def _had_second_user(bulk: StoredBulk) -> bool:
+    return bulk.decided_by != bulk.proposed_by
+
+
+def _executed_items(bulk: StoredBulk) -> list[Any]:
+    """Return the items that were not skipped. After an undo, `skipped` describes that undo instead."""
     result = bulk.result or {}
-    if bulk.act != "conflicts.resolve" or bulk.state != bulk_proposals.DONE or "undone" in result:
-        raise Fatal("MM-BULK-OVER", _("there is nothing to undo"))
-    skipped_ids = {line["id"] for line in result.get("skipped", [])}
-    items = [id_ for id_ in bulk.items if id_ not in skipped_ids]
+    skipped = set() if "undone" in result else {line["id"] for line in result.get("skipped", [])}
+    return [id_ for id_ in bulk.items if id_ not in skipped]
+
+
+async def _stop_decisions(app: App, bulk: StoredBulk, actor: str) -> Bulk:
+    """Undo the decisions that have not been sent."""
+    items = _executed_items(bulk)
     failed = list[dict[str, Any]]()
-    losing_side = Side(bulk.how["take"]).other if bulk.how.get("take") else None
 
     def undo_batch(tx: Transaction, batch: list[Any]) -> None:
         for id_ in batch:
             try:
-                conflict = conflicts.by_id(tx, app.context.cipher, id_)
-                if losing_side is None or (conflict is not None and undo_until(app, conflict)):
-                    undo(tx, app, id_, request.actor)
-                else:
-                    restore(tx, app, RestoreValue(id=id_, take=losing_side.value, actor=request.actor))
+                undo(tx, app, id_, actor)
             except Fatal as error:  # raised before any write, so the transaction can continue
                 failed.append({"id": id_, "code": error.code})
 
     for start in range(0, len(items), BATCH_SIZE):
-        batch = items[start : start + BATCH_SIZE]
-        await app.database.write(partial(undo_batch, batch=batch))
-    bulk.result = {**result, "undone": len(items) - len(failed), "skipped": failed}
+        await app.database.write(partial(undo_batch, batch=items[start : start + BATCH_SIZE]))
+    undone = await app.database.write(
+        lambda tx: _record_undo(tx, app, bulk.id, actor, count=len(items) - len(failed), failed=failed)
+    )
+    return Bulk(**_bulk_fields(app, undone))
 
-    def write(tx: Transaction) -> None:
-        bulk_proposals.update_body(tx, app.context.cipher, bulk)
-        _write_journal_entry(tx, app, "bulk.undo", request.actor, bulk)
 
-    await app.database.write(write)
-    await deliver(app)
-    return Bulk(**_bulk_fields(app, bulk))
+def _record_undo(
+    tx: Transaction, app: App, id_: int, actor: str, *, count: int, failed: list[dict[str, Any]]
+) -> StoredBulk:
+    bulk = _load_proposal(tx, app, id_)
+    result = bulk.result or {"done": 0}
+    bulk.result = {**result, "undone": result.get("undone", 0) + count, "skipped": failed}
+    bulk_proposals.update_body(tx, app.context.cipher, bulk)
+    _write_journal_entry(tx, app, "bulk.undo", actor, bulk)
+    return bulk
 
 
 async def _execute_batch(
@@ -269,26 +437,39 @@ async def _execute_batch(
 ) -> list[dict[str, Any]]:
     """Execute the action for a batch of items. Return the ID and error code of each item that failed."""
 
+    def execute(tx: Transaction, id_: Any) -> None:
+        # An item that would now delete a record is refused, unless the proposal has said so.
+        seen = None if bulk.damage is None or str(id_) in bulk.damage else ASK
+        if bulk.act == "conflicts.resolve":
+            arguments = {**bulk.how, "id": id_, "actor": actor, "undo": undo, "alone": False}
+            decision = decode(ResolveConflict, arguments | {"seen": seen if bulk.how.get("take") else None})
+            decide(tx, app, decision, bulk=bulk.id)
+        elif bulk.act == UNDO_ACTION:
+            revert(tx, app, id_, take=bulk.how["take"], by=bulk.how["by"], actor=actor, bulk=bulk.id)
+        elif bulk.act == "dead.retry":
+            failed_deliveries.retry(tx, app, RetryFailedDeliveries([id_], actor=actor))
+        else:
+            failed_deliveries.drop(
+                tx, app, DropFailedDeliveries([id_], actor=actor), may_retract=seen is None
+            )
+
     def write_batch(tx: Transaction) -> list[dict[str, Any]]:
         failed = []
         for id_ in items:
             try:
-                if bulk.act == "conflicts.resolve":
-                    arguments = {**bulk.how, "id": id_, "actor": actor, "undo": undo, "alone": False}
-                    decision = decode(ResolveConflict, arguments)
-                    decide(tx, app, decision, bulk=bulk.id)
-                else:
-                    retry_or_drop(tx, app, [id_], actor, drop=bulk.act == "dead.drop")
+                execute(tx, id_)
             except Fatal as error:  # raised before any write, so the transaction can continue
-                failed.append({"id": id_, "code": error.code})
+                failed.append(
+                    {"id": id_, "code": "MM-ACTION-STALE" if isinstance(error, Unconfirmed) else error.code}
+                )
         return failed
 
-    if bulk.act == safety_stops.RELEASE_ACTION:
+    if bulk.act == RELEASE_ACTION:
         try:
-            await app.database.write(lambda tx: safety_stops.release_proposed(tx, app, bulk, actor))
+            ended = await app.database.write(lambda tx: safety_stops.release_proposed(tx, app, bulk, actor))
         except Fatal as error:
             return [{"id": id_, "code": error.code} for id_ in items]
-        return []
+        return [{"id": id_, "code": "MM-CLI-BRAKE"} for id_ in ended]
     if bulk.act != "pairs.release":
         return await app.database.write(write_batch)
     failed = []
@@ -331,7 +512,7 @@ async def _preview(app: App, bulk: StoredBulk, after: int, *, values: bool = Fal
     batch = bulk.items[after : after + PAGE_SIZE]
 
     def read(tx: Transaction) -> list[dict[str, Any]]:
-        if bulk.act == "conflicts.resolve":
+        if bulk.act.startswith("conflicts."):
             stored = [
                 conflict
                 for id_ in batch
@@ -360,14 +541,18 @@ def _bulk_fields(app: App, bulk: StoredBulk) -> dict[str, Any]:
     """Return the fields of the `Bulk` response for a stored proposal."""
     fields = structs.asdict(bulk) | {"second_person": bulk.act in TWO_USER_ACTIONS}
     result = fields["result"] = convert(bulk.result, BulkResult | None)
-    until = result.until if result and not result.undone else UNSET
+    until = result.until if result and result.undone is UNSET else UNSET
     fields["undo_until"] = until if until and until > app.context.clock.now() else None
-    del fields["items"], fields["words"]
+    del fields["items"], fields["words"], fields["damage"]
     return fields
 
 
 async def _get_proposal(app: App, id_: int) -> StoredBulk:
-    bulk = await app.database.read(lambda tx: bulk_proposals.by_id(tx, app.context.cipher, id_))
+    return await app.database.read(lambda tx: _load_proposal(tx, app, id_))
+
+
+def _load_proposal(tx: Transaction, app: App, id_: int) -> StoredBulk:
+    bulk = bulk_proposals.by_id(tx, app.context.cipher, id_)
     if bulk is None:
         raise Fatal("MM-BULK-NONE", _("proposal {id} does not exist").format(id=id_))
     return bulk

@@ -22,7 +22,8 @@ from medmost.features.daily_work.bulk.schemas import (
 from medmost.features.daily_work.tasks.schemas import ShowTask
 from medmost.features.records.conflicts.views import bulk_undo_offer, conflict_context
 from medmost.i18n.labels import Choices, Label
-from medmost.web.filters import list_query, to_operation_fields, valid_filters
+from medmost.web.confirmations import said
+from medmost.web.filters import filter_query, list_query, to_operation_fields, valid_filters
 from medmost.web.guards import WebRequest, page_language
 from medmost.web.params import Id, Ports, current_user
 from medmost.web.ports import ConsolePorts
@@ -32,6 +33,7 @@ BULK_ACTION_LABELS: Final = Choices(
     {
         "brakes.release": Label("Allow deletions after a safety stop"),
         "conflicts.resolve": Label("Resolve conflicts"),
+        "conflicts.undo": Label("Undo a decision on conflicts"),
         "dead.drop": Label("Discard failed deliveries"),
         "dead.retry": Label("Retry failed deliveries"),
         "pairs.release": Label("Recheck held records"),
@@ -78,7 +80,7 @@ async def propose(request: WebRequest, ports: Ports) -> Redirect:
     )
     operation.take = cast(Any, choice) if choice in tuple(Side) else None
     operation.leave = choice == "leave"
-    ids = [str(id_) for id_ in form.getall("id", [])]
+    ids = [] if form.get("scope") == "all" else [str(id_) for id_ in form.getall("id", [])]
     operation.ids = (
         list(ids)
         if action.startswith("dead.")
@@ -88,7 +90,8 @@ async def propose(request: WebRequest, ports: Ports) -> Redirect:
         operation.ids = await _pairs_of_task(ports, task, operation.clinic)
         if not operation.ids:
             return Redirect("/bulk?said=bulk_none", status_code=303)
-    return Redirect(f"/bulk/{(await ports.run(operation)).id}", status_code=303)
+    bulk = await ports.run(operation)
+    return Redirect(f"/bulk/{bulk.id}{filter_query({'said': said(operation, '')})}", status_code=303)
 
 
 async def _pairs_of_task(ports: ConsolePorts, task: str, clinic: str | None) -> list[int | str]:
@@ -117,11 +120,13 @@ async def proposal(request: WebRequest, ports: Ports, id_: Id) -> Response[str]:
         "proposal.html",
         proposal=bulk,
         undo_offer=bulk_undo_offer(bulk),
+        approval=await ports.effect(ApproveBulk(id_)),
+        undoing=None if bulk.undo_until else await ports.effect(UndoBulk(id_)),
         record_names=await record_names(request, ports, [line["pair"] for line in bulk.lines]),
         decision=bulk.how if show_values else {},
         show_values=show_values,
         conflicts=[conflict_context(line, lang) for line in bulk.lines]
-        if bulk.act == "conflicts.resolve"
+        if bulk.act.startswith("conflicts.")
         else [],
         bulk_action_labels=BULK_ACTION_LABELS,
         bulk_state_labels=BULK_STATE_LABELS,
@@ -137,15 +142,20 @@ async def proposal(request: WebRequest, ports: Ports, id_: Id) -> Response[str]:
 async def approve(ports: Ports, id_: Id) -> Redirect:
     approval = ApproveBulk(id_, undo=True)
     has_skipped = approval.exit_code(await ports.run(approval))
-    return Redirect(f"/bulk/{id_}?said={'bulk_partly' if has_skipped else 'bulk_done'}", status_code=303)
+    return Redirect(
+        f"/bulk/{id_}?said={'bulk_partly' if has_skipped else said(approval, 'bulk_done')}", status_code=303
+    )
 
 
 @post("/bulk/{id_:int}/undo", include_in_schema=False, opt=WORK, status_code=303)
 async def undo(ports: Ports, id_: Id) -> Redirect:
     """Undo all decisions of a bulk action."""
     operation = UndoBulk(id_)
-    has_skipped = operation.exit_code(await ports.run(operation))
-    return Redirect(f"/bulk/{id_}?said={'bulk_partly' if has_skipped else 'bulk_undone'}", status_code=303)
+    bulk = await ports.run(operation)
+    wording = said(operation, "bulk_undone" if bulk.id == id_ else "bulk_proposed")
+    return Redirect(
+        f"/bulk/{bulk.id}?said={'bulk_partly' if operation.exit_code(bulk) else wording}", status_code=303
+    )
 
 
 @post("/bulk/{id_:int}/withdraw", include_in_schema=False, opt=WORK, status_code=303)

@@ -29,7 +29,7 @@ from medmost.features.daily_work.clinics.schemas import (
     RejectConnection,
 )
 from medmost.i18n.formatting import format_number
-from medmost.terminal.execute import fetch, run_and_print
+from medmost.terminal.execute import ask_in_terminal, fetch, run_and_print
 from medmost.terminal.formatting import display_name, table, translate
 from medmost.terminal.options import Config, Json, Kind
 from medmost.terminal.output import lang, localized, out, print_localized
@@ -64,7 +64,15 @@ def clinics(
 
 
 @clinics_app.command()
-def connect(oids: Clinics, kind: Kind = None, config: Config = None, json: Json = False) -> None:
+def connect(
+    oids: Clinics,
+    kind: Kind = None,
+    proposal: Annotated[
+        str | None, typer.Option(metavar="ID", help="approve only if the proposal has this ID")
+    ] = None,
+    config: Config = None,
+    json: Json = False,
+) -> None:
     """Connect clinics, and deliver the records that were not copied.
 
     The first run proposes the connection. It takes effect when a different user runs the same command.
@@ -74,7 +82,9 @@ def connect(oids: Clinics, kind: Kind = None, config: Config = None, json: Json 
         print_change(change)
         _print_proposals_for(change.clinics, config)
 
-    run_and_print(config, ConnectClinics(oids, kind), json, print_with_proposals)
+    request = ConnectClinics(oids, kind, seen=proposal)
+    ask_in_terminal(config, request, json)
+    run_and_print(config, request, json, print_with_proposals)
 
 
 @clinics_app.command()
@@ -130,6 +140,7 @@ def print_proposal(proposal: ConnectionProposal) -> None:
         for name, waiting in proposal.waiting.items()
     )
     out.print(f"\n{title}: {', '.join(names)}")
+    print_localized(_("Proposal ID: {id}").format(id=proposal.id))
     if proposal.departments:
         out.print(f"{translate('Departments that are connected too')}: {proposal.departments}")
     out.print(f"{translate('Records waiting')} – {'; '.join(counts)}")

@@ -5,7 +5,10 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Sequence
 from functools import partial
-from typing import Final
+from itertools import groupby, product
+from typing import Final, Literal, NamedTuple
+
+import msgspec
 
 from medmost.app import App
 from medmost.domain.errors import Fatal
@@ -19,7 +22,7 @@ from medmost.features.common.disconnected_clinics import (
     clinics_in_tables,
     connection_tables,
 )
-from medmost.features.common.service import append_journal_entry, resolve_kinds
+from medmost.features.common.service import append_journal_entry, kind_heading, resolve_kinds
 from medmost.features.daily_work.clinics.schemas import (
     ClinicConnection,
     ConnectClinics,
@@ -31,6 +34,7 @@ from medmost.features.daily_work.clinics.schemas import (
     ListConnectionProposals,
     RejectConnection,
 )
+from medmost.operations.effects import Effect, Loss
 from medmost.operations.results import WaitingRecords
 from medmost.store.controls import clinic_connections, connection_scans
 from medmost.store.controls.clinic_connections import (
@@ -46,7 +50,7 @@ from medmost.store.records import clinics
 from medmost.store.transaction import Transaction, lock_exclusive
 from medmost.sync.pairs.clinics import REVIEW_STATES
 from medmost.sync.rereads.connections import plan_next_batch
-from medmost.translation import Message
+from medmost.translation import Message, join, verbatim
 from medmost.translation import gettext as _
 
 DEPARTMENT_SEPARATOR: Final = ".0."
@@ -55,6 +59,15 @@ MAX_BATCHES_WITH_SERVICE: Final = 10
 """The batches that a request plans itself, so that a small connection is complete when it returns."""
 MAX_BATCHES_WITHOUT_SERVICE: Final = 50
 _UNCOPIED_STATES: Final = (PairState.BEHIND, *(s for s in REVIEW_STATES if s != PairState.WITHHELD))
+_SUMMARIES: Final = {
+    "connect": _("Connects {clinics} ({kinds})."),
+    "propose": _("Proposes to connect {clinics} ({kinds})."),
+    "reject": _("Rejects the connection of {clinics} ({kinds})."),
+    "disconnect": _("Disconnects {clinics} ({kinds})."),
+}
+_PUBLISHES: Final = _(
+    "Publishes their waiting records and all later ones, unless they are restricted, invalid or recalled."
+)
 _NO_CLINIC_FIELD: Final = _(
     "The mapping of {kind} does not read the clinic (organization_oid), so all of its records follow "
     "the entry for others"
@@ -63,24 +76,27 @@ _NO_CLINIC_FIELD: Final = _(
 
 async def list_clinic_connections(app: App, _request: ListClinicConnections) -> list[ClinicConnection]:
     """Return `others`, followed by each clinic that has an entry or a proposal."""
+    return await app.database.read(lambda tx: _describe_listed(tx, app, clinic_connections.load(tx)))
 
-    def read(tx: Transaction) -> list[ClinicConnection]:
-        connections = clinic_connections.load(tx)
-        return _describe(tx, app, connections, [OTHERS, *sorted(_listed(app, connections))])
 
-    return await app.database.read(read)
+def _describe_listed(tx: Transaction, app: App, connections: Connections) -> list[ClinicConnection]:
+    return _describe(tx, app, connections, [OTHERS, *sorted(_listed(app, connections))])
 
 
 async def list_connection_proposals(app: App, _request: ListConnectionProposals) -> list[ConnectionProposal]:
     """Return the proposals, each with the waiting records that its approval would release."""
-    groups = _group_proposals(await list_clinic_connections(app, ListClinicConnections()))
 
     def read(tx: Transaction) -> list[ConnectionProposal]:
+        connections = clinic_connections.load(tx)
+        groups = _group_proposals(_describe_listed(tx, app, connections))
+        if not groups:
+            return []
         by_kind = backlogs(tx, app)
         tables = connection_tables(tx, app)
         known = clinics_in_records(tx, clinic_activity.totals(tx, app.context.clock.now()))
         return [
             ConnectionProposal(
+                id=_approval_id(tx, app, connections, list(names), kind),
                 by=by,
                 kind=kind,
                 clinics=names,
@@ -96,7 +112,15 @@ async def list_connection_proposals(app: App, _request: ListConnectionProposals)
             for kinds in [[kind] if kind else clinic_kinds(app)]
         ]
 
-    return await app.database.read(read) if groups else []
+    return await app.database.read(read)
+
+
+def _approval_id(
+    tx: Transaction, app: App, connections: Connections, oids: list[str], kind: str | None
+) -> str:
+    """Return the digest of a proposal's approval, which is the same for every other user."""
+    steps = _plan(app, connections, oids, ConnectClinics(oids, kind, actor=""))
+    return _describe_steps(tx, app, steps).digest
 
 
 def _count_departments(tables: Iterable[KindConnections], oids: Collection[str], known: set[str]) -> int:
@@ -125,29 +149,26 @@ def _group_proposals(connections: Iterable[ClinicConnection]) -> dict[tuple[str,
 async def connect_clinics(app: App, request: ConnectClinics) -> ConnectionChange:
     """Propose to connect clinics, or connect them if another user has proposed it.
 
-    As for a stage, one user is enough if the `gate.people` setting is 1.
+    As for a stage, one user is enough if the `gate.people` setting is 1. A connected clinic is skipped.
 
     Raises:
         Fatal: MM-CLI-CLINIC if a clinic is unknown, or MM-CLI-KIND if the kind has no clinics.
     """
-    kinds = _selected_kinds(app, request.kind)
     own_proposal = Proposal(request.actor, app.context.clock.now())
 
     def write(tx: Transaction) -> ConnectionChange:
         connections, oids = _load_for_change(tx, app, request.clinics)
-        for kind in kinds:
+        steps = _plan(app, connections, oids, request)
+        request.confirm(_describe_steps(tx, app, steps))
+        for kind, of_kind in _by_kind(steps):
             table = connections[kind]
-            proposed = []
-            connected = []
-            for oid in (oid for oid in oids if not table.entries.get(oid, oid == OTHERS)):
-                proposal = table.proposals.setdefault(oid, own_proposal)
-                if proposal.by != request.actor or app.config.gate.people == 1:
-                    table.entries[oid] = True
-                    del table.proposals[oid]
-                    table.disconnections.pop(oid, None)
-                    connected.append(oid)
-                elif proposal is own_proposal:
-                    proposed.append(oid)
+            proposed = [step.oid for step in of_kind if step.action == "propose"]
+            connected = [step.oid for step in of_kind if step.action == "connect"]
+            table.proposals.update(dict.fromkeys(proposed, own_proposal))
+            for oid in connected:
+                table.entries[oid] = True
+                table.proposals.pop(oid, None)
+                table.disconnections.pop(oid, None)
             if connected and kind != LATER_KINDS:
                 connection_scans.start_connection(tx, kind, connected)
             _record(tx, app, "clinics.proposed", proposed, actor=request.actor, kind=kind)
@@ -166,18 +187,14 @@ async def reject_connection(app: App, request: RejectConnection) -> ConnectionCh
         Fatal: MM-CLI-CLINIC if a clinic is unknown, MM-CLI-KIND if the kind has no clinics, or
             MM-CLINIC-NONE if a clinic has no proposal.
     """
-    kinds = [kind for kind in _selected_kinds(app, request.kind) if kind != LATER_KINDS]
 
     def write(tx: Transaction) -> ConnectionChange:
         connections, oids = _load_for_change(tx, app, request.clinics)
-        proposed = {oid for kind in kinds for oid in connections[kind].proposals}
-        if missing := [oid for oid in oids if oid not in proposed]:
-            message = _("there is no proposal to connect {oids}; it may have been approved or rejected")
-            raise Fatal("MM-CLINIC-NONE", message.format(oids=", ".join(missing)))
-        # No list shows the proposal for later kinds, so it must not outlive the rejection of any kind.
-        for kind in (*kinds, LATER_KINDS):
+        steps = _plan(app, connections, oids, request)
+        request.confirm(_describe_steps(tx, app, steps))
+        for kind, of_kind in _by_kind(steps):
             proposals = connections[kind].proposals
-            rejected = [oid for oid in oids if oid in proposals]
+            rejected = [step.oid for step in of_kind]
             for oid in rejected:
                 del proposals[oid]
             _record(tx, app, "clinics.reject", rejected, actor=request.actor, kind=kind)
@@ -197,11 +214,13 @@ async def disconnect_clinics(app: App, request: DisconnectClinics) -> Connection
 
     def write(tx: Transaction) -> ConnectionChange:
         connections, oids = _load_for_change(tx, app, request.clinics)
-        for kind in kinds:
+        steps = _plan(app, connections, oids, request)
+        request.applied.append(_describe_steps(tx, app, steps))  # a disconnection is never refused
+        for kind, of_kind in _by_kind(steps):
             table = connections[kind]
             if kind != LATER_KINDS and any(map(table.is_connected, oids)):
                 connection_scans.start_disconnection(tx, kind, oids, _UNCOPIED_STATES)
-            changed = [oid for oid in oids if table.entries.get(oid, True) or oid in table.proposals]
+            changed = [step.oid for step in of_kind]
             for oid in changed:
                 if table.entries.get(oid, True):
                     table.disconnections[oid] = disconnection
@@ -217,6 +236,85 @@ async def disconnect_clinics(app: App, request: DisconnectClinics) -> Connection
     while not app.engine.running and await app.database.read(is_unfinished):
         await plan_next_batch(app.context, app.database)
     return change
+
+
+class _Step(NamedTuple):
+    """The change of one clinic's entry for one kind, with the proposal that it approves or removes."""
+
+    action: Literal["propose", "connect", "reject", "disconnect"]
+    kind: str
+    oid: str
+    proposal: Proposal | None
+
+
+def connection_effect(
+    tx: Transaction, app: App, request: ConnectClinics | RejectConnection | DisconnectClinics
+) -> Effect:
+    connections, oids = _load(tx, app, request.clinics)
+    return _describe_steps(tx, app, _plan(app, connections, oids, request))
+
+
+def _plan(
+    app: App,
+    connections: Connections,
+    oids: list[str],
+    request: ConnectClinics | RejectConnection | DisconnectClinics,
+) -> list[_Step]:
+    """Return the entries that a request changes, ordered by kind."""
+    kinds = _selected_kinds(app, request.kind)
+    if isinstance(request, RejectConnection):
+        return _plan_rejection(connections, oids, [kind for kind in kinds if kind != LATER_KINDS])
+    steps = []
+    for kind, oid in product(kinds, oids):
+        table = connections[kind]
+        proposal = table.proposals.get(oid)
+        if isinstance(request, DisconnectClinics):
+            if proposal or table.entries.get(oid, True):
+                steps.append(_Step("disconnect", kind, oid, proposal))
+        elif proposal or not table.is_connected(oid):
+            if app.config.gate.people == 1 or (proposal and proposal.by != request.actor):
+                steps.append(_Step("connect", kind, oid, proposal))
+            elif proposal is None:
+                steps.append(_Step("propose", kind, oid, None))
+    return steps
+
+
+def _plan_rejection(connections: Connections, oids: list[str], kinds: list[str]) -> list[_Step]:
+    proposed = {oid for kind in kinds for oid in connections[kind].proposals}
+    if missing := [oid for oid in oids if oid not in proposed]:
+        message = _("there is no proposal to connect {oids}; it may have been approved or rejected")
+        raise Fatal("MM-CLINIC-NONE", message.format(oids=", ".join(missing)))
+    # No list shows the proposal for later kinds, so it must not outlive the rejection of any kind.
+    return [
+        _Step("reject", kind, oid, connections[kind].proposals[oid])
+        for kind, oid in product((*kinds, LATER_KINDS), oids)
+        if oid in connections[kind].proposals
+    ]
+
+
+def _by_kind(steps: list[_Step]) -> list[tuple[str, list[_Step]]]:
+    return [(kind, list(of_kind)) for kind, of_kind in groupby(steps, lambda step: step.kind)]
+
+
+def _describe_steps(tx: Transaction, app: App, steps: list[_Step]) -> Effect:
+    """Return the effect of a plan. It does not cover the waiting records, which change constantly."""
+    visible = [step for step in steps if step.kind != LATER_KINDS]
+    names = clinic_names(tx, app, {step.oid for step in visible} - {OTHERS})
+    sentences = []
+    for action, sentence in _SUMMARIES.items():
+        if selected := [step for step in visible if step.action == action]:
+            oids = dict.fromkeys(step.oid for step in selected)
+            titles = (_("Other clinics") if oid == OTHERS else verbatim(names.get(oid, oid)) for oid in oids)
+            kinds = (kind_heading(app, kind) for kind in dict.fromkeys(step.kind for step in selected))
+            sentences.append(sentence.format(clinics=join("; ", titles), kinds=join(", ", kinds)))
+    if proposers := sorted({step.proposal.by for step in visible if step.proposal}):
+        sentences.append(_("Proposed by {users}.").format(users=", ".join(proposers)))
+    publishes = any(step.action == "connect" for step in visible)
+    return Effect(
+        targets=tuple(msgspec.json.encode(step).decode() for step in steps),
+        losses=(Loss("publication", _PUBLISHES),) if publishes else (),
+        summary=join(" ", sentences),
+    )
 
 
 def _selected_kinds(app: App, kind: str | None) -> list[str]:
@@ -236,6 +334,10 @@ def _load_for_change(tx: Transaction, app: App, requested: Sequence[str]) -> tup
     The lock makes other writers finish first, so the scans cover every pair that they have planned.
     """
     lock_exclusive(tx)
+    return _load(tx, app, requested)
+
+
+def _load(tx: Transaction, app: App, requested: Sequence[str]) -> tuple[Connections, list[str]]:
     connections = clinic_connections.load(tx)
     oids = list(dict.fromkeys(oid.strip() for oid in requested))
     if not oids:

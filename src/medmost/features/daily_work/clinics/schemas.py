@@ -92,6 +92,7 @@ class ConnectionProposal(Struct, kw_only=True):
     `departments` counts the departments that it connects with these clinics.
     """
 
+    id: str
     by: str
     kind: str | None
     clinics: dict[str, str]
@@ -109,7 +110,8 @@ class ConnectClinics(WriteOperation[ConnectionChange]):
     """Propose to connect clinics, or approve another user's proposal
 
     `clinics` contains OIDs or `others`. Without `kind`, the request applies to all data types. Once a second
-    user has repeated it, the records that were not copied are delivered.
+    user has repeated it, the records that were not copied are delivered. If `seen` is given, the request only
+    approves the proposal with that ID.
     """
 
     clinics: list[str]

@@ -30,6 +30,7 @@ from medmost.features.daily_work.clinics.schemas import (
     RejectConnection,
 )
 from medmost.operations.base import LocalizedText
+from medmost.web.confirmations import said
 from medmost.web.filters import list_address
 from medmost.web.guards import WebRequest, page_language
 from medmost.web.params import Ports
@@ -58,15 +59,15 @@ async def change_connection(
     filters = {"search": search, "connection": connection}
     oids = [str(oid) for oid in form.getall("id", [])]
     kind = str(form.get("kind", "")) or None
-    said = "bulk_none"
+    outcome = "bulk_none"
     if oids:
         try:
-            change, said = await _apply(ports, str(form.get("act")), oids, kind)
+            change, outcome = await _apply(ports, str(form.get("act")), oids, kind)
         except MedmostError as error:
             return await _render(request, ports, filters, after, error=error)
         if change.warnings:
-            return await _render(request, ports, filters, after, said=said, warnings=change.warnings)
-    return Redirect("/clinics" + list_address(filters, after=after or None, said=said), status_code=303)
+            return await _render(request, ports, filters, after, outcome=outcome, warnings=change.warnings)
+    return Redirect("/clinics" + list_address(filters, after=after or None, said=outcome), status_code=303)
 
 
 async def _apply(
@@ -74,11 +75,13 @@ async def _apply(
 ) -> tuple[ConnectionChange, str]:
     """Run the form's action. Return its result and the key of its confirmation."""
     if action == "connect":
-        change = await ports.run(ConnectClinics(oids, kind))
-        return change, _connection_result(change, oids, kind)
+        connection = ConnectClinics(oids, kind)
+        change = await ports.run(connection)
+        return change, said(connection, _connection_result(change, oids, kind))
     if action == "reject":
         return await ports.run(RejectConnection(oids, kind)), "clinics_rejected"
-    return await ports.run(DisconnectClinics(oids, kind)), "clinics_disconnected"
+    disconnection = DisconnectClinics(oids, kind)
+    return await ports.run(disconnection), said(disconnection, "clinics_disconnected")
 
 
 def _connection_result(change: ConnectionChange, oids: list[str], kind: str | None) -> str:
@@ -99,10 +102,13 @@ async def _render(
     after: int,
     *,
     error: MedmostError | None = None,
-    said: str = "",
+    outcome: str = "",
     warnings: Sequence[LocalizedText] = (),
 ) -> Response[str]:
     connections = await ports.run(ListClinicConnections())
+    proposals = await ports.run(ListConnectionProposals())
+    rejections = await ports.effects([RejectConnection(list(row.clinics), row.kind) for row in proposals])
+    approvals = await ports.effects([ConnectClinics(list(row.clinics), row.kind) for row in proposals])
     found = await ports.run(ListClinicActivity(filters["search"]))
     clinics = list(filter(CONNECTION_FILTERS[filters["connection"]], found))
     start = after if after < len(clinics) else 0
@@ -116,7 +122,10 @@ async def _render(
         filters={name: value for name, value in filters.items() if value},
         form_action="/clinics" + list_address(filters, after=start or None),
         others=connections[0],
-        proposals=await ports.run(ListConnectionProposals()),
+        proposals=[
+            (row, approval if approval and approval.digest == row.id else None, rejection)
+            for row, approval, rejection in zip(proposals, approvals, rejections, strict=True)
+        ],
         disconnected=describe_disconnected(await ports.disconnected(), page_language(request)),
         approval_effect=APPROVAL_EFFECT,
         describe_disconnection=describe_disconnection,
@@ -125,6 +134,6 @@ async def _render(
         describe_last_result=describe_last_result,
         sends_no_results=sends_no_results,
         error=error,
-        said=said,
+        outcome=outcome,
         warnings=warnings,
     )

@@ -216,10 +216,10 @@ NOTIFICATIONS: Final = {
         ),
     ),
     "sign-in": (
-        NotificationText("citizens cannot sign in"),
+        NotificationText("citizens cannot sign in or link a policy"),
         NotificationText(
-            "{since}: several sign-ins through ESIA have failed in a row ({code}).\n"
-            "Citizens cannot give or withdraw consent online. Synchronization continues.\n"
+            "{since}: several citizens in a row have failed to sign in or to link a policy ({code}).\n"
+            "Synchronization continues.\n"
             "What to do: run `medmost check`, and search the log for “citizen request failed”."
         ),
     ),

@@ -30,6 +30,7 @@ from medmost.features.daily_work.notifications.rules import (
     acknowledged,
     after_restart,
     list_open_incidents,
+    unacknowledged,
 )
 from medmost.features.daily_work.notifications.sender import apprise_send, recipients
 from medmost.features.daily_work.notifications.silences import (
@@ -69,10 +70,7 @@ def post(
         for number, person in recipients.items()
         if _should_notify(person, number, notification, already_notified)
     ]
-    silenced_until = max(
-        (silence.until for silence in silences if not notification.over and silence.covers(notification)),
-        default=None,
-    )
+    silenced_until = _silenced_until(notification, silences)
     pending = [
         QueuedNotification(
             notification=notification,
@@ -101,6 +99,36 @@ def post(
             }
         )
     return msgspec.structs.replace(state, outbox=(*state.outbox, *pending), notified=notified_by_incident)
+
+
+def _silenced_until(notification: Notification, silences: Sequence[SilenceRule]) -> datetime | None:
+    return max(
+        (silence.until for silence in silences if not notification.over and silence.covers(notification)),
+        default=None,
+    )
+
+
+def reschedule(
+    state: NotifierState,
+    recipients: Mapping[int, Recipient],
+    night: str,
+    silences: Sequence[SilenceRule],
+    now: datetime,
+) -> NotifierState:
+    """Return the state without the queues of removed contacts, and without the delays of ended silences."""
+
+    def current(entry: QueuedNotification) -> QueuedNotification:
+        if not entry.waits or entry.attempts or entry.not_before <= now:
+            return entry
+        notification = entry.notification
+        due = max(
+            _send_time(recipients[entry.to[0]], notification, night),
+            _silenced_until(notification, silences) or notification.at,
+        )
+        return msgspec.structs.replace(entry, not_before=due) if due < entry.not_before else entry
+
+    outbox = tuple(current(entry) for entry in state.outbox if entry.to[0] in recipients)
+    return state if outbox == state.outbox else msgspec.structs.replace(state, outbox=outbox)
 
 
 def _is_cancelable(person: Recipient, notification: Notification, silenced_until: datetime | None) -> bool:
@@ -286,14 +314,9 @@ class Notifier:
 
     async def _refresh_preferences(self) -> None:
         self._preferences, self._refreshed_at = await self._load_preferences(), self._clock()
-        state = await self._current_state()
-        acknowledged_at = self._preferences.acknowledged
-        if acknowledged_at is not None and (
-            state.acknowledged_at is None or acknowledged_at > state.acknowledged_at
-        ):
-            self._state = msgspec.structs.replace(
-                acknowledged(state, acknowledged_at)[0], acknowledged_at=acknowledged_at
-            )
+        state = acknowledged(await self._current_state(), self._preferences.acknowledged)
+        silences = self._preferences.silences
+        self._state = reschedule(state, self.recipients, self._night, silences, self._clock())
 
     @property
     def recipients(self) -> Mapping[int, Recipient]:
@@ -308,11 +331,11 @@ class Notifier:
             for contact_id, person in recipients.items()
         }
 
-    async def unacknowledged(self) -> list[str]:
-        """Return the keys of the incidents that have not been acknowledged."""
+    async def unacknowledged(self) -> dict[str, str]:
+        """Return the keys of the incidents that have not been acknowledged, by their IDs."""
         async with self._state_lock:
             await self._refresh_preferences()
-            return acknowledged(self._state or NotifierState())[1]
+            return unacknowledged(self._state or NotifierState())
 
     async def open_incidents(self) -> list[dict[str, object]]:
         """Return the announced incidents that are still open. See `rules.list_open_incidents`."""
@@ -338,23 +361,31 @@ class Notifier:
     def now(self) -> float:
         return self._clock().timestamp()
 
-    async def send_test(self) -> list[dict[str, object]]:
-        """Send a test notification to every address immediately, and return which addresses accepted it.
+    async def send_test(self, timeout_seconds: float | None = None) -> list[dict[str, object]]:
+        """Send a test notification to all addresses at once, and return which addresses accepted it.
 
         The results identify an address only by its contact method or URL scheme.
         """
         notification = render_test_notification(self._clock(), self._lang)
-        results: list[dict[str, object]] = []
+
+        async def send(address: tuple[int, int], name: str, channel: str) -> dict[str, object]:
+            pending = QueuedNotification(notification=notification, to=address, not_before=notification.at)
+            result = {"name": name, "channel": channel}
+            try:
+                async with asyncio.timeout(timeout_seconds):
+                    names = await self._recipients(address)
+                    return result | {"taken": all([await self._try_send(pending, to) for to in names])}
+            except TimeoutError:
+                return result | {"taken": False, "timed_out": True}
+
         await self.refresh_preferences()
-        for contact_id, person in self.recipients.items():
-            for url_index, channel in enumerate(address_labels(person)):
-                pending = QueuedNotification(
-                    notification=notification, to=(contact_id, url_index), not_before=notification.at
-                )
-                names = await self._recipients((contact_id, url_index))
-                accepted = all([await self._try_send(pending, name) for name in names])
-                results.append({"name": person.name, "channel": channel, "taken": accepted})
-        return results
+        return await asyncio.gather(
+            *(
+                send((contact_id, url_index), person.name, channel)
+                for contact_id, person in self.recipients.items()
+                for url_index, channel in enumerate(address_labels(person))
+            )
+        )
 
     async def _current_state(self) -> NotifierState:
         if self._state is None or not self._owns_state:

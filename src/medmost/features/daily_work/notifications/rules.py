@@ -7,6 +7,8 @@ field hold has spread to more clinics.
 
 from __future__ import annotations
 
+import hashlib
+from collections.abc import Collection
 from datetime import datetime, timedelta
 from typing import Final
 
@@ -270,20 +272,21 @@ def list_open_incidents(state: NotifierState) -> list[dict[str, object]]:
     The result contains only codes and names from fixed lists. An incident about a patient's record stays open
     until it is acknowledged. Other incidents stay open until they end.
     """
-    entries: list[tuple[str, str, Event, bool]] = [
+    entries: list[tuple[str, str, Event, bool, str]] = [
         (
             _text_key(key.partition("|")[0], incident.event),
             incident.event.kind,
             incident.event,
             incident.acknowledged,
+            _incident_id(key, incident.event),
         )
         for key, incident in state.incidents.items()
         if incident.announced
     ]
-    for digest in state.digests.values():
+    for key, digest in state.digests.items():
         if is_open(digest):
             group, text = _DIGEST_EVENTS[digest.event.kind]
-            entries.append((text, group, digest.event, False))
+            entries.append((text, group, digest.event, False, _incident_id(key, digest.event, digest.sent)))
     return [
         {
             "event": event,
@@ -293,50 +296,51 @@ def list_open_incidents(state: NotifierState) -> list[dict[str, object]]:
             "code": source.code,
             "since": source.at.isoformat(),
         }
-        | {"notice": f"MM-NTF-{text.upper()}", "acknowledged": is_acknowledged}
-        for text, event, source, is_acknowledged in sorted(entries, key=lambda entry: entry[2].at)
+        | {"notice": f"MM-NTF-{text.upper()}", "acknowledged": is_acknowledged, "id": id_}
+        for text, event, source, is_acknowledged, id_ in sorted(entries, key=lambda entry: entry[2].at)
     ]
 
 
-def acknowledged(state: NotifierState, until: datetime | None = None) -> tuple[NotifierState, list[str]]:
-    """Acknowledge the open incidents and cancel their delayed notifications.
+def acknowledged(state: NotifierState, ids: Collection[str]) -> NotifierState:
+    """Acknowledge the incidents with these IDs, and cancel their delayed notifications."""
+    keys = {key for id_, key in unacknowledged(state).items() if id_ in ids}
+    if not keys:
+        return state
+    return msgspec.structs.replace(
+        state,
+        incidents={
+            key: msgspec.structs.replace(incident, acknowledged=True) if key in keys else incident
+            for key, incident in state.incidents.items()
+        },
+        digests={
+            key: msgspec.structs.replace(digest, acknowledged=True)
+            if key in keys and is_open(digest)
+            else digest
+            for key, digest in state.digests.items()
+        },
+        outbox=tuple(
+            entry for entry in state.outbox if not (entry.waits and entry.notification.incident in keys)
+        ),
+    )
 
-    If `until` is set, only incidents that had started by then are acknowledged, because the user could not
-    have known about later ones.
 
-    Returns:
-        The new state, and the keys of the incidents that were open.
-    """
-    covered = {
-        key for key, incident in state.incidents.items() if until is None or incident.event.at <= until
-    }
-    newer = {key for key in state.incidents if key not in covered}
-    open_incidents = [
-        key for key in covered if state.incidents[key].announced and not state.incidents[key].acknowledged
-    ]
-    incidents = {
-        key: msgspec.structs.replace(incident, acknowledged=incident.announced)
-        if key in covered
-        else incident
+def unacknowledged(state: NotifierState) -> dict[str, str]:
+    """Return the keys of the incidents and digests that an acknowledgment would change, by their IDs."""
+    delayed = {entry.notification.incident for entry in state.outbox if entry.waits}
+    return {
+        _incident_id(key, incident.event): key
         for key, incident in state.incidents.items()
-    }
-    open_digests = [
-        key
+        if incident.announced and not incident.acknowledged
+    } | {
+        _incident_id(key, digest.event, digest.sent): key
         for key, digest in state.digests.items()
-        if is_open(digest) and (until is None or (digest.sent or until) <= until)
-    ]
-    digests = {
-        key: msgspec.structs.replace(digest, acknowledged=True) if key in open_digests else digest
-        for key, digest in state.digests.items()
+        if is_open(digest) or key in delayed
     }
-    canceled = [
-        entry.notification.incident
-        for entry in state.outbox
-        if entry.waits and entry.notification.incident not in newer
-    ]
-    outbox = tuple(entry for entry in state.outbox if not entry.waits or entry.notification.incident in newer)
-    state = msgspec.structs.replace(state, incidents=incidents, digests=digests, outbox=outbox)
-    return state, list(dict.fromkeys([*sorted([*open_incidents, *open_digests]), *canceled]))
+
+
+def _incident_id(key: str, start: Event, sent: datetime | None = None) -> str:
+    """Return the ID of one occurrence. The key alone is reused by the next incident of the same type."""
+    return hashlib.sha256(msgspec.json.encode((key, start.at, start.clinics, sent))).hexdigest()[:16]
 
 
 def _has_spread(announced: Event, event: Event) -> bool:

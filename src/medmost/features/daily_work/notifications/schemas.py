@@ -27,6 +27,7 @@ class Alert(Struct, kw_only=True):
     notice: str
     acknowledged: bool
     subject: str = ""  # the event itself, because `event` is the group to which recipients subscribe
+    id: str = ""  # of this occurrence
 
 
 @operation("notices.list", Right.STATE)
@@ -45,18 +46,23 @@ class Acknowledged(Struct):
 class AcknowledgeTroubles(WriteOperation[Acknowledged]):
     """Acknowledge open incidents to stop their escalation"""
 
+    ids: list[Short] | None = None  # None selects all
 
-class Taken(Struct):
+
+class Taken(Struct, omit_defaults=True):
     """The result of a test notification for one address. `taken` is true if it was accepted."""
 
     name: str
     channel: str
     taken: bool
+    timed_out: bool = False
 
 
 @operation("notices.test", Right.NOTICES)
 class SendTestNotices(Request[list[Taken]]):
     """Send a test notification to every address"""
+
+    timeout_seconds: float | None = None
 
     def exit_code(self, response: list[Taken]) -> int:
         return 0 if response and all(address.taken for address in response) else 1
@@ -80,9 +86,11 @@ class Contact(Struct, kw_only=True):
     kinds: list[str] | None
     systems: list[str] | None
     undelivered: list[str] = []  # the titles of the notifications that an address has not accepted yet
+    addresses: dict[str, str] = {}  # by contact method, only for a user who can edit the contact
 
 
 class Silence(Struct, kw_only=True):
+    id: str
     group: str
     system: str
     kind: str
@@ -131,6 +139,8 @@ class SaveContact(WriteOperation[dict[str, str]], kw_only=True):
     events: Few | None = None
     kinds: Few | None = None
     systems: Few | None = None
+    is_new: bool = False  # refuse a name that exists
+    keep_urls: bool = False  # retain the stored `urls`, which are never displayed
 
 
 @operation("notices.contact.remove", Right.NOTICES)
@@ -152,10 +162,12 @@ class BeginSilence(WriteOperation[dict[str, str]], kw_only=True):
     system: Short = ""
     kind: Short = ""
     reason: Short = ""
+    token: Annotated[str, Meta(max_length=64)] = ""  # an idempotency key
 
 
 @operation("notices.silence.end", Right.NOTICES)
 class EndSilence(WriteOperation[dict[str, int]]):
     """End a silence, identified by its index in the list of silences"""
 
-    place: int
+    place: int = -1
+    id: Short = ""  # names the silence instead of `place`

@@ -39,8 +39,10 @@ from medmost.features.daily_work.notifications.sender import is_valid_url
 from medmost.features.daily_work.notifications.silences import ConsoleContact, SilenceRule
 from medmost.features.setup.checks.schemas import CheckFinding
 from medmost.logging import mask_user_text
-from medmost.store import settings
-from medmost.store.transaction import Transaction
+from medmost.operations.effects import Effect, Loss
+from medmost.operations.rights import Right
+from medmost.operations.viewer import viewer_may
+from medmost.store.transaction import Transaction, lock_exclusive
 from medmost.translation import Message, verbatim
 from medmost.translation import gettext as _
 
@@ -54,24 +56,26 @@ async def list_troubles(app: App, _: ListTroubles) -> list[Alert]:
 
 async def acknowledge_troubles(app: App, request: AcknowledgeTroubles) -> Acknowledged:
     """Acknowledge the open incidents, so that they are not escalated to the next contact."""
-    incidents = await app.notifier.unacknowledged()
-    now = _now(app)
+    pending = await app.notifier.unacknowledged()
+    ids = [id_ for id_ in pending if request.ids is None or id_ in request.ids]
+    incidents = sorted(pending[id_] for id_ in ids)
 
     def write(tx: Transaction) -> None:
-        settings.set_setting(tx, silences.ACKNOWLEDGED, now.isoformat())
+        lock_exclusive(tx)
+        silences.acknowledge(tx, ids)
         append_journal_entry(
             tx, app, {"act": "notice.acknowledge", "actor": request.actor, "incidents": incidents}
         )
 
-    if incidents:
+    if request.confirm(Effect(tuple(ids))):
         await app.database.write(write)
         await app.notifier.refresh_preferences()
     return Acknowledged(incidents)
 
 
-async def send_test_notices(app: App, _: SendTestNotices) -> list[Taken]:
+async def send_test_notices(app: App, request: SendTestNotices) -> list[Taken]:
     """Send a test notification to every address, and return which addresses accepted it."""
-    return msgspec.convert(await app.notifier.send_test(), list[Taken])
+    return msgspec.convert(await app.notifier.send_test(request.timeout_seconds), list[Taken])
 
 
 async def show_rules(app: App, _: ShowRules) -> Rules:
@@ -89,6 +93,9 @@ async def show_rules(app: App, _: ShowRules) -> Rules:
             "own": number >= contacts.FIRST_CONTACT_ID,
             "on_duty": person.on_duty(now.timestamp()),
             "channels": address_labels(person),
+            "addresses": {method: getattr(person, method) for method in CONTACT_METHODS}
+            if viewer_may(Right.NOTICES) and number >= contacts.FIRST_CONTACT_ID
+            else {},
             "undelivered": sorted(
                 {entry.notification.title for entry in undelivered if entry.to[0] == number}
             ),
@@ -96,11 +103,12 @@ async def show_rules(app: App, _: ShowRules) -> Rules:
         for number, person in app.notifier.recipients.items()
     ]
     active_silences = [
-        silence for silence in await app.database.read(silences.silences) if silence.until > now
+        msgspec.to_builtins(silence) | {"id": silence.id}
+        for silence in await app.database.read(lambda tx: silences.active_silences(tx, now))
     ]
     return Rules(
         people=msgspec.convert(people, list[Contact]),
-        silences=msgspec.convert(msgspec.to_builtins(active_silences), list[SilenceResponse]),
+        silences=msgspec.convert(active_silences, list[SilenceResponse]),
         events=list(EVENTS),
         quiet_seconds=settings.quiet,
         night=settings.night,
@@ -110,18 +118,47 @@ async def show_rules(app: App, _: ShowRules) -> Rules:
     )
 
 
+def contact_effect(tx: Transaction, app: App, request: SaveContact | RemoveContact) -> Effect:
+    """Return the stored version of the contact that a request replaces or removes."""
+    stored = _stored_contact(tx, app, request.name)
+    if stored is None:
+        return Effect(("new contact",) if isinstance(request, SaveContact) else ())
+    contact_id, person = stored
+    target = f"contact {contact_id} {app.context.cipher.blind('contact', repr(person)).hex()}"
+    if isinstance(request, SaveContact):
+        return Effect((target,))
+    loss = Loss("contact", _("The recipient's addresses and undelivered notifications are deleted."))
+    return Effect((target,), losses=(loss,))
+
+
+def _stored_contact(tx: Transaction, app: App, name: str) -> tuple[int, ConsoleContact] | None:
+    people = silences.read(tx, app.context.cipher).people
+    return next(((id_, person) for id_, person in people.items() if person.name == name), None)
+
+
 async def save_contact(app: App, request: SaveContact) -> dict[str, str]:
     """Create a contact, or update the existing contact with this name.
 
     Raises:
-        Refused: MM-NTF-CONTACT if an address, duty window, event, kind or system is invalid.
+        Refused: MM-NTF-CONTACT if an address, duty window, event, kind or system is invalid, or if the name
+            of a new contact is taken.
     """
+    if request.keep_urls:
+        previous = await app.database.read(lambda tx: _stored_contact(tx, app, request.name))
+        request.urls = list(previous[1].urls) if previous else []
     person = _validate_contact(app, request)
     actor = request.actor
     for url in with_method_urls(person, app.config.notices.url_templates).urls:
         await _check_destination(app, url)
 
     def write(tx: Transaction) -> None:
+        lock_exclusive(tx)
+        stored = _stored_contact(tx, app, person.name)
+        is_same = stored is not None and stored[1] == person
+        if stored and request.is_new and not is_same:
+            raise _contact_error(_("a recipient with this name exists: select Edit to change it"), "name")
+        if not request.confirm(Effect() if is_same else contact_effect(tx, app, request)):
+            return
         contacts.save(
             tx,
             app.context.cipher,
@@ -146,6 +183,7 @@ async def remove_contact(app: App, request: RemoveContact) -> dict[str, str]:
     name = request.name
 
     def write(tx: Transaction) -> None:
+        request.confirm(contact_effect(tx, app, request))
         if not contacts.remove(tx, name):
             raise Fatal(
                 "MM-NTF-NOBODY",
@@ -183,9 +221,16 @@ async def begin_silence(app: App, request: BeginSilence) -> dict[str, str]:
     resolve_kinds(app, kind or None)
     until = now + timedelta(minutes=request.minutes)
     reason = mask_user_text(request.reason[:500])
-    silence = SilenceRule(group=group, system=system, kind=kind, until=until, by=request.actor, why=reason)
+    token = request.token and f"{request.token}/{group}/{system}/{kind}/{request.minutes:g}"
+    silence = SilenceRule(
+        group=group, system=system, kind=kind, until=until, by=request.actor, why=reason, token=token
+    )
 
     def write(tx: Transaction) -> None:
+        lock_exclusive(tx)
+        is_repeat = token and any(other.token == token for other in silences.active_silences(tx, now))
+        if not request.confirm(Effect(() if is_repeat else ("new silence",))):
+            return
         silences.add_silence(tx, silence, now)
         details = {"group": group, "system": system, "kind": kind, "until": until.isoformat()}
         append_journal_entry(tx, app, {"act": "silence.begin", "actor": request.actor, **details})
@@ -196,20 +241,24 @@ async def begin_silence(app: App, request: BeginSilence) -> dict[str, str]:
 
 
 async def end_silence(app: App, request: EndSilence) -> dict[str, int]:
-    """End the silence at index `request.place` in the list of active silences.
+    """End a silence. The notifications that it has postponed become due.
 
     Raises:
-        Fatal: MM-NTF-NOSILENCE if there is no silence at this index.
+        Fatal: MM-NTF-NOSILENCE if there is no such active silence.
     """
 
-    def write(tx: Transaction) -> None:
-        if not silences.remove_silence(tx, request.place, _now(app)):
-            raise Fatal("MM-NTF-NOSILENCE", _("this silence does not exist or has already ended"))
-        append_journal_entry(tx, app, {"act": "silence.end", "actor": request.actor})
+    def write(tx: Transaction) -> int:
+        lock_exclusive(tx)
+        for place, silence in enumerate(silences.active_silences(tx, _now(app))):
+            if silence.id == request.id or place == request.place:
+                silences.remove_silence(tx, silence)
+                append_journal_entry(tx, app, {"act": "silence.end", "actor": request.actor})
+                return place
+        raise Fatal("MM-NTF-NOSILENCE", _("this silence does not exist or has already ended"))
 
-    await app.database.write(write)
+    place = await app.database.write(write)
     await app.notifier.refresh_preferences()
-    return {"ended": request.place}
+    return {"ended": place}
 
 
 def check_hosts(app: App) -> list[CheckFinding]:

@@ -21,7 +21,9 @@ from medmost.store import settings
 from medmost.store.transaction import Transaction
 from medmost.translation import gettext as _
 
-ACKNOWLEDGED: Final = "notices.acknowledged"
+ACKNOWLEDGED: Final = "notices.acknowledged_ids"
+MAX_ACKNOWLEDGED: Final = 500
+"""The number of earlier acknowledgments to retain. The notifier applies each within seconds."""
 SILENCES: Final = "notices.silences"
 MAX_SILENCES: Final = 100
 
@@ -39,6 +41,11 @@ class SilenceRule(msgspec.Struct, frozen=True, kw_only=True):
     until: datetime
     by: str
     why: str = ""
+    token: str = ""  # chosen by the form, so that a repeated submission adds no second silence
+
+    @property
+    def id(self) -> str:
+        return self.token or self.until.isoformat()
 
     def covers(self, notification: Notification) -> bool:
         """Return whether this silence applies. A silence for one kind never covers a system-wide incident."""
@@ -65,7 +72,7 @@ class NotifyPreferences(msgspec.Struct, frozen=True, kw_only=True):
 
     people: dict[int, ConsoleContact] = {}
     silences: tuple[SilenceRule, ...] = ()
-    acknowledged: datetime | None = None
+    acknowledged: tuple[str, ...] = ()  # the IDs of incidents
 
 
 NO_PREFERENCES: Final = NotifyPreferences()
@@ -73,15 +80,23 @@ NO_PREFERENCES: Final = NotifyPreferences()
 
 def read(tx: Transaction, cipher: Cipher) -> NotifyPreferences:
     """Load the stored preferences."""
-    acknowledged_at = settings.setting(tx, ACKNOWLEDGED)
     return NotifyPreferences(
         people={
             contact_id: msgspec.json.decode(body, type=ConsoleContact)
             for contact_id, body in contacts.listed(tx, cipher).items()
         },
         silences=silences(tx),
-        acknowledged=datetime.fromisoformat(acknowledged_at) if acknowledged_at else None,
+        acknowledged=acknowledged(tx),
     )
+
+
+def acknowledged(tx: Transaction) -> tuple[str, ...]:
+    """Return the IDs of the incidents that were acknowledged last."""
+    return tuple((settings.setting(tx, ACKNOWLEDGED) or "").split())
+
+
+def acknowledge(tx: Transaction, ids: Sequence[str]) -> None:
+    settings.set_setting(tx, ACKNOWLEDGED, " ".join([*acknowledged(tx)[-MAX_ACKNOWLEDGED:], *ids]))
 
 
 def silences(tx: Transaction) -> tuple[SilenceRule, ...]:
@@ -90,25 +105,26 @@ def silences(tx: Transaction) -> tuple[SilenceRule, ...]:
     return msgspec.json.decode(stored, type=tuple[SilenceRule, ...]) if stored else ()
 
 
+def active_silences(tx: Transaction, now: datetime) -> list[SilenceRule]:
+    return [silence for silence in silences(tx) if silence.until > now]
+
+
 def add_silence(tx: Transaction, silence: SilenceRule, now: datetime) -> None:
     """Store a silence and delete the expired ones.
 
     Raises:
         Fatal: MM-NTF-SILENCES if the maximum number of silences is already active.
     """
-    active = [existing for existing in silences(tx) if existing.until > now]
+    active = active_silences(tx, now)
     if len(active) >= MAX_SILENCES:
         raise Fatal("MM-NTF-SILENCES", _("too many silences: end some of them"))
     _save_silences(tx, [*active, silence])
 
 
-def remove_silence(tx: Transaction, index: int, now: datetime) -> bool:
-    """End the silence at `index` in the list of active silences. Return False if it does not exist."""
-    active = [silence for silence in silences(tx) if silence.until > now]
-    if not 0 <= index < len(active):
-        return False
-    _save_silences(tx, active[:index] + active[index + 1 :])
-    return True
+def remove_silence(tx: Transaction, silence: SilenceRule) -> None:
+    remaining = list(silences(tx))
+    remaining.remove(silence)
+    _save_silences(tx, remaining)
 
 
 def _save_silences(tx: Transaction, silences: Sequence[SilenceRule]) -> None:

@@ -174,8 +174,6 @@ class NotifierState(msgspec.Struct, frozen=True, kw_only=True):
     outbox: tuple[QueuedNotification, ...] = ()
     notified: dict[str, tuple[int, ...]] = msgspec.field(default_factory=dict, name="told")
     """The IDs of the contacts notified of each incident. Only they receive its recovery notification."""
-    acknowledged_at: datetime | None = msgspec.field(default=None, name="heeded")
-    """The time of the last stored acknowledgment that has been applied."""
 
 
 def encode(state: NotifierState) -> bytes:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import secrets
 from collections.abc import Mapping
 from types import MappingProxyType
 from typing import Any, Final
@@ -26,7 +27,8 @@ from medmost.features.daily_work.notifications.schemas import (
 )
 from medmost.features.daily_work.schedule.views import format_window, parse_window_input
 from medmost.i18n.labels import Choices, Label
-from medmost.operations.base import Request
+from medmost.operations.base import WriteOperation
+from medmost.web.confirmations import said
 from medmost.web.guards import WebRequest, page_language
 from medmost.web.params import Ports
 from medmost.web.ports import ConsolePorts
@@ -35,6 +37,7 @@ from medmost.web.rendering import render_screen
 TEXT_FIELDS: Final = ("name", "after", "least", *CONTACT_METHODS)
 MULTILINE_FIELDS: Final = ("urls", "duty")
 """Contact form fields that contain one entry per line."""
+TEST_TIMEOUT_SECONDS: Final = 8.0
 
 CHANNEL_LABELS: Final = Choices(
     {
@@ -73,11 +76,16 @@ async def _render_page(
     """
     incidents = await ports.run(ListTroubles())
     rules = await ports.run(ShowRules())
+    names = [contact.name for contact in rules.people if contact.own]
+    effects = await ports.effects([*map(RemoveContact, names), *(SaveContact(name=name) for name in names)])
     return render_screen(
         request,
         "notifications.html",
         incidents=incidents,
         rules=rules,
+        removals=dict(zip(names, effects, strict=False)),
+        edits=dict(zip(names, effects[len(names) :], strict=True)),
+        silence_token=secrets.token_hex(8),
         default_events=[event for event in rules.events if event not in ONLY_IF_NAMED],
         kinds=await kinds_of(ports),
         test_results=test_results,
@@ -96,16 +104,18 @@ async def notices(request: WebRequest, ports: Ports) -> Response[str]:
 
 
 @post("/notices/acknowledge", include_in_schema=False, opt={"right": Right.WORK}, status_code=303)
-async def acknowledge(ports: Ports) -> Redirect:
-    """Acknowledge the open incidents to stop their escalation."""
-    await ports.run(AcknowledgeTroubles())
-    return Redirect("/notices?said=acknowledged", status_code=303)
+async def acknowledge(request: WebRequest, ports: Ports) -> Redirect:
+    """Acknowledge the incidents that the page listed, to stop their escalation."""
+    operation = AcknowledgeTroubles([str(id_) for id_ in (await request.form()).getall("incident", [])])
+    await ports.run(operation)
+    return Redirect(f"/notices?said={said(operation, 'acknowledged')}", status_code=303)
 
 
 @post("/notices/test", include_in_schema=False, opt=NOTICES, status_code=200)
 async def test(request: WebRequest, ports: Ports) -> Response[str]:
     """Send a test notification to every address and display the results."""
-    return await _render_page(request, ports, test_results=await ports.run(SendTestNotices()))
+    results = await ports.run(SendTestNotices(TEST_TIMEOUT_SECONDS))
+    return await _render_page(request, ports, test_results=results)
 
 
 @post("/notices/contacts", include_in_schema=False, opt=NOTICES | {"sensitive": True}, status_code=200)
@@ -126,7 +136,13 @@ async def contact(request: WebRequest, ports: Ports) -> Response[str] | Redirect
     }
     if form.get("act") == "remove":
         return await _submit(request, ports, RemoveContact(entered["name"]), entered)
-    return await _submit(request, ports, SaveContact(**entered), entered)
+    is_edit = form.get("act") == "edit"
+    remove_urls = "remove_urls" in form
+    keep_urls = is_edit and not (entered["urls"] or remove_urls)
+    operation = SaveContact(**entered, is_new=not is_edit, keep_urls=keep_urls)
+    return await _submit(
+        request, ports, operation, entered | {"is_edit": is_edit, "remove_urls": remove_urls}
+    )
 
 
 @post("/notices/silence", include_in_schema=False, opt=NOTICES, status_code=200)
@@ -137,14 +153,14 @@ async def silence(request: WebRequest, ports: Ports) -> Response[str] | Redirect
         name: str(form.get(name, "")) for name in ("group", "system", "kind", "reason")
     }
     if form.get("act") == "end":
-        return await _submit(request, ports, EndSilence(_parse_number(form.get("place"))), entered)
+        return await _submit(request, ports, EndSilence(id=str(form.get("id", ""))), entered)
     minutes = str(form.get("minutes", ""))
-    operation = BeginSilence(minutes=_parse_number(minutes), **entered)
+    operation = BeginSilence(minutes=_parse_number(minutes), token=str(form.get("token", ""))[:64], **entered)
     return await _submit(request, ports, operation, entered | {"minutes": minutes})
 
 
 async def _submit(
-    request: WebRequest, ports: ConsolePorts, operation: Request[Any], entered: dict[str, Any]
+    request: WebRequest, ports: ConsolePorts, operation: WriteOperation[Any], entered: dict[str, Any]
 ) -> Response[str] | Redirect:
     """Run the operation and redirect, or render the page again with the error if it fails."""
     try:
@@ -153,7 +169,7 @@ async def _submit(
         return await _render_page(
             request, ports, error=error, entered=entered | {"form": operation.operation}
         )
-    return Redirect("/notices?said=noticed", status_code=303)
+    return Redirect(f"/notices?said={said(operation, 'noticed')}", status_code=303)
 
 
 def _parse_number(text: Any) -> int:

@@ -67,6 +67,10 @@ _EXPLANATIONS: Final = {
         Label("It is sent after the clinic issues a final result."),
     ),
     "hidden": (Label("registered in REMD, but Gosuslugi hides this edition"), _COPY),
+    "moved": (
+        Label("the visit was moved, so Gosuslugi shows it as canceled"),
+        Label("The clinic tells the patient the new time."),
+    ),
     "not_booked": (Label("the visit was not booked through Gosuslugi"), _COPY),
     "clinic_only": (Label("the channel does not send this record"), _COPY),
     "not_connected": (Label("the clinic is not connected"), _COPY),

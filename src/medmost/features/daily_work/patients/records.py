@@ -19,9 +19,11 @@ from medmost.features.daily_work.tasks import snapshot
 from medmost.features.daily_work.tasks.causes import is_group_visit, is_other_zone
 from medmost.features.daily_work.tasks.grouping import ids_of_held
 from medmost.features.records.pairs.error_texts import declined_text
-from medmost.features.records.pairs.service import pair_line
+from medmost.features.records.pairs.service import pair_lines
 from medmost.store.channels import documents
-from medmost.store.records import causes, deliveries
+from medmost.store.records import audit_findings, causes, deliveries
+from medmost.store.records.audit_findings import StoredFinding
+from medmost.store.records.causes import PairCause
 from medmost.store.records.deliveries import Delivery
 from medmost.store.records.pairs import PairRow
 from medmost.sync.pairs.authorization import visibility_of
@@ -43,14 +45,20 @@ def explain_records(
 ) -> list[PatientRecord]:
     """Describe records with the titles, dates and states of the citizen's own page."""
     found = explain_causes(app, work, rows, status, obstacle)
-    held = causes.of_pairs(work.tx, list(found))
+    findings = {pair: items[0] for pair, items in audit_findings.of_pairs(work.tx, list(found)).items()}
+    held = {
+        pair: PairCause(
+            pair, item.kind, "", audit_findings.CAUSE, item.what, "", item.exposed, item.opened_at
+        )
+        for pair, item in findings.items()
+    } | causes.of_pairs(work.tx, list(found))
     last_held_at = max((cause.since or 0.0 for cause in held.values()), default=0.0)
     all_tasks = snapshot.recent(work.tx, app.engine, after=last_held_at).tasks if held else []
     tasks = ids_of_held(work.tx, all_tasks, held.values())
     records = []
-    for row in rows:
+    for row, line in zip(rows, pair_lines(work.tx, app, rows, values), strict=True):
         cause = found[row.pair.id]
-        # Only HIV tests are recognized by name, so this reason is a value. `pair_line` journals the view.
+        # Only HIV tests are recognized by name, so this reason is a value. `pair_lines` journals the view.
         if values and cause and cause.code == Reason.RESTRICTED and _is_restricted_by_name(app, row):
             cause = restricted_by_name(cause.since)
         reasons = visibility_of(work, row).reasons
@@ -59,10 +67,10 @@ def explain_records(
         title, date = history.title_and_date(app.context, row.pair.kind, fields)
         records.append(
             PatientRecord(
-                record=pair_line(app, row, values),
+                record=line,
                 title=title,
                 date=date,
-                visible=_on_display(app, work, row),
+                visible=_on_display(app, work, row, findings.get(row.pair.id)),
                 cause=cause,
                 task=tasks.get(row.pair.id),
                 booking_status=_booking_status(app, row) if is_named else "",
@@ -90,6 +98,7 @@ def explain_causes(
     ids = [row.pair.id for row in rows]
     described = {record.id: record for record in history.describe(work.tx, app.context, rows, status)}
     held = causes.of_pairs(work.tx, ids)
+    findings = audit_findings.of_pairs(work.tx, ids)
     pending = {delivery.pair: delivery for delivery in deliveries.of_pairs(work.tx, ids).values()}
 
     def explain(row: PairRow) -> Explanation | None:
@@ -99,6 +108,8 @@ def explain_causes(
             if is_other_zone(hold.detail):
                 return explanation("other_zone", hold.since)
             return explanation("group_visit" if is_group_visit(hold.detail) else hold.cause, hold.since)
+        if items := findings.get(row.pair.id):
+            return explanation(audit_findings.CAUSE, items[0].found_at)
         if reasons & {Reason.NO_CONSENT, Reason.LINK_SUSPENDED}:
             return obstacle or explanation(
                 "suspended" if Reason.LINK_SUSPENDED in reasons else "consent_ended"
@@ -139,9 +150,13 @@ def _delivery_cause(
     return explanation(code, delivery.first_at)
 
 
-def _on_display(app: App, work: WorkingSet, row: PairRow) -> str:
+def _on_display(app: App, work: WorkingSet, row: PairRow, finding: StoredFinding | None) -> str:
     pair = row.pair
     reasons = reasons_of(pair)
+    if finding is not None and finding.exposed:
+        return "wrong" if finding.what == "misplaced_copy" else "previous"
+    if finding is not None and finding.what in ("missing_at_gosuslugi", "document_lost"):
+        return "no"
     if pair.gosuslugi.presence != Presence.HERE or Reason.WITHDRAWN_BY_HAND in reasons:
         return "no"
     edition = app.context.kind(pair.kind).sole_writer_sides and documents.registered_edition(work.tx, pair.id)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from msgspec import Struct
 
+from medmost.features.citizens.links.schemas import PaperConsent
 from medmost.features.records.pairs.schemas import PairSummary
 from medmost.operations.base import LocalizedText, Request, Short, operation
 from medmost.operations.rights import Right
@@ -29,6 +30,7 @@ class PatientLink(Struct, kw_only=True):
     ended_at: float | None
     reason: LocalizedText | None
     differing: list[str]
+    paper: PaperConsent | None = None  # its text is empty for a user who may see neither links nor values
 
 
 class PolicyPeriod(Struct):

@@ -6,6 +6,8 @@ import asyncio
 from collections.abc import Callable
 from typing import Final
 
+from msgspec.structs import replace
+
 from medmost.app import App
 from medmost.domain.attribution import UNKNOWN_START, all_same
 from medmost.domain.errors import Fatal, Transient
@@ -14,7 +16,7 @@ from medmost.domain.record import POLICY, Side
 from medmost.domain.states import View
 from medmost.domain.visibility import Consent
 from medmost.features.citizens.links.evidence import differing_attributes
-from medmost.features.citizens.links.service import masked
+from medmost.features.citizens.links.service import masked, paper_of
 from medmost.features.common.service import available_fields
 from medmost.features.daily_work.patients import store
 from medmost.features.daily_work.patients.choices import explanation
@@ -30,8 +32,9 @@ from medmost.features.daily_work.patients.schemas import (
 )
 from medmost.features.daily_work.status.collect import status
 from medmost.features.records.pairs.search import find_pair_ids
-from medmost.features.records.pairs.service import pair_line
-from medmost.operations.viewer import disclose
+from medmost.features.records.pairs.service import pair_lines
+from medmost.operations.rights import Right
+from medmost.operations.viewer import disclose, viewer_may
 from medmost.store.records import backlog, cursors, links, number_assignments, pairs, patients
 from medmost.store.records.links import StoredLink
 from medmost.store.records.pairs import PairRow
@@ -69,6 +72,7 @@ async def show_patient(app: App, request: ShowPatient) -> Patient:
     sync_status = await status(app.engine)
     kinds = personal_kinds(context)
     display: Callable[[str], str] = str if request.values else masked
+    has_text = request.values or viewer_may(Right.LINKS)
 
     def read(tx: Transaction) -> Patient:
         work = WorkingSet(tx, context)
@@ -96,9 +100,9 @@ async def show_patient(app: App, request: ShowPatient) -> Patient:
             name=_names(people),
             birth_dates=sorted({person.birth_date for person in people if person.birth_date}),
             obstacle=obstacle,
-            links=[_link(work, link, display) for link in reversed(history)],
+            links=[_link(work, link, display, has_text=has_text) for link in reversed(history)],
             numbers=_periods(tx, app, policies, history, display),
-            policies=[pair_line(app, row, request.values) for row in policies],
+            policies=pair_lines(tx, app, policies, request.values),
             records=records,
             more=ids[PAGE_SIZE - 1] if len(ids) > PAGE_SIZE else None,
             polled_at=min(
@@ -175,7 +179,10 @@ def _obstacle(work: WorkingSet, number: bytes, history: list[StoredLink]) -> Exp
     return explanation(_BY_LINK_STATE[history[-1].state], history[-1].revoked_at or history[-1].created_at)
 
 
-def _link(work: WorkingSet, link: StoredLink, display: Callable[[str], str]) -> PatientLink:
+def _link(
+    work: WorkingSet, link: StoredLink, display: Callable[[str], str], *, has_text: bool
+) -> PatientLink:
+    paper = paper_of(link)
     return PatientLink(
         id=link.id,
         state="suspended" if link.suspension and link.state == "active" else link.state,
@@ -185,6 +192,7 @@ def _link(work: WorkingSet, link: StoredLink, display: Callable[[str], str]) -> 
         ended_at=link.revoked_at,
         reason=Message.of(link.suspension).as_dict() if link.suspension else link.rejection,
         differing=differing_attributes(work.tx, work.context, link),
+        paper=replace(paper, text="") if paper and not has_text else paper,
     )
 
 

@@ -7,7 +7,7 @@ from litestar.response import Redirect
 
 from medmost.auth.roles import RECORDS, WORK, Right
 from medmost.domain.errors import MedmostError
-from medmost.features.citizens.links.choices import LINK_STATE_LABELS
+from medmost.features.citizens.links.choices import LINK_STATE_LABELS, last_day_of
 from medmost.features.common.views import record_names
 from medmost.features.daily_work.patients.choices import VISIBLE_LABELS
 from medmost.features.daily_work.patients.schemas import FindPatients, ReadPatient, ShowPatient
@@ -55,6 +55,7 @@ async def patient_page(request: WebRequest, ports: Ports, pair: Id) -> Response[
         format_value=format_value,
         visible_labels=VISIBLE_LABELS,
         link_state_labels=LINK_STATE_LABELS,
+        last_day_of=last_day_of,
         attribute_labels=ATTRIBUTE_LABELS,
     )
 

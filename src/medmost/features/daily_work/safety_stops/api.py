@@ -25,6 +25,7 @@ class LetThrough(Struct, forbid_unknown_fields=True, kw_only=True):
     reason: Short = ""
     only: Annotated[list[Short], Meta(max_length=5000)] = []
     kind: Short | None = None
+    as_of: float | None = None
 
 
 _OPTIONS = route_options(ReleaseSafetyStops, "work") | {

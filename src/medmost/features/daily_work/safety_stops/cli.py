@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import sys
 from typing import Annotated, Final
 
 import typer
@@ -19,7 +18,7 @@ from medmost.features.daily_work.safety_stops.schemas import (
 )
 from medmost.i18n.choices import OPERATION_LABELS
 from medmost.i18n.safety_stops import REASONS
-from medmost.terminal.execute import run_and_confirm, run_and_print
+from medmost.terminal.execute import ask_in_terminal, fetch, is_interactive, run_and_confirm, run_and_print
 from medmost.terminal.formatting import at, display_name, table, translate
 from medmost.terminal.options import Config, Json
 from medmost.terminal.output import lang, localized, out, print_localized, print_wrapped
@@ -67,9 +66,12 @@ def release(
     json: Json = False,
 ) -> None:
     """Release safety stops and resume synchronization."""
-    if reason is None and not json and sys.stdin.isatty() and sys.stdout.isatty():
+    if reason is None and is_interactive(json):
         reason = typer.prompt(localized(_("Reason for resuming")), default="")
     request = ReleaseSafetyStops(ids=ids, reason=reason or "", only=only or [], kind=kind)
+    if is_interactive(json):
+        request.as_of = fetch(config, ShowSafetyStop(ids[0], limit=1)).as_of
+        ask_in_terminal(config, request, json)
     run_and_confirm(config, request, json)
 
 

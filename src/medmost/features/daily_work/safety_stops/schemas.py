@@ -79,6 +79,7 @@ class HeldChanges(SafetyStop, kw_only=True):
         more: The value to pass as `after` to fetch the next page.
         proposals: The IDs of the pending proposals to release some or all of the changes.
         awaits_approval: Whether one of those proposals releases the whole safety stop.
+        as_of: The time of this list. Pass it to a release to keep later changes held.
     """
 
     count: dict[str, int]
@@ -88,6 +89,7 @@ class HeldChanges(SafetyStop, kw_only=True):
     more: int | None
     proposals: list[int] = []
     awaits_approval: bool = False
+    as_of: float | None = None
 
 
 @operation("brakes.show", Right.RECORDS)
@@ -134,6 +136,7 @@ class ReleaseSafetyStops(WriteOperation[SafetyStopReleased]):
     `reason` explains why it is safe to resume. `only` releases individual changes. `kind` releases one kind
     from a safety stop that applies to all kinds. Deletions need approval by a second user, unless the request
     comes from the command line, or from an API token (`by_token`) while `console.api_approval` is off.
+    With `as_of`, the suspect changes that were queued after that time stay held.
     """
 
     ids: list[int]
@@ -141,3 +144,4 @@ class ReleaseSafetyStops(WriteOperation[SafetyStopReleased]):
     only: Annotated[list[Short], Meta(max_length=5000)] = field(default_factory=list)
     kind: Short | None = None
     by_token: bool = False
+    as_of: float | None = None

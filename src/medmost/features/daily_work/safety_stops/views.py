@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from typing import Any, Final, Literal, cast
 
 from litestar import Response, get, post
@@ -12,6 +13,7 @@ from medmost.domain.errors import Fatal, MedmostError
 from medmost.features.common.views import record_names
 from medmost.features.daily_work.safety_stops.schemas import (
     HeldChange,
+    HeldChanges,
     ListSafetyStops,
     ReleaseSafetyStops,
     ShowSafetyStop,
@@ -19,7 +21,9 @@ from medmost.features.daily_work.safety_stops.schemas import (
 from medmost.i18n.formatting import format_value
 from medmost.i18n.labels import Choices, Label
 from medmost.i18n.safety_stops import REASONS
+from medmost.operations.effects import Effect
 from medmost.translation import gettext as _
+from medmost.web.confirmations import said
 from medmost.web.filters import list_query
 from medmost.web.guards import WebRequest, page_language
 from medmost.web.params import Id, Ports, current_user
@@ -46,7 +50,19 @@ async def safety_stops(request: WebRequest, ports: Ports) -> Response[str]:
             rows.append(await ports.run(ShowSafetyStop(active.id, limit=1)))
         except MedmostError:  # the safety stop was released in the meantime
             continue
-    return render_screen(request, "safety_stops.html", safety_stops=rows, reasons=REASONS)
+    return render_screen(
+        request,
+        "safety_stops.html",
+        safety_stops=rows,
+        releases=await _full_releases(ports, rows),
+        reasons=REASONS,
+    )
+
+
+async def _full_releases(ports: ConsolePorts, stops: list[HeldChanges]) -> dict[int, Effect | None]:
+    """Return the effect of resuming each stop, as its page lists it."""
+    effects = await ports.effects([ReleaseSafetyStops([stop.id], as_of=stop.as_of) for stop in stops])
+    return {stop.id: effect for stop, effect in zip(stops, effects, strict=True)}
 
 
 async def _render_safety_stop(
@@ -70,6 +86,7 @@ async def _render_safety_stop(
         request,
         "safety_stop.html",
         safety_stop=details,
+        releases=await _full_releases(ports, [details]),
         filters=query,
         changes={row.id: _format_fields(row, lang) for row in details.rows} if show_values else {},
         states=CHANGE_FILTERS,
@@ -104,6 +121,8 @@ async def release(request: WebRequest, ports: Ports, id_: Id) -> Response[str] |
     scope = str(form.get("scope", "all"))
     reason = str(form.get("reason", "")).strip()
     operation = ReleaseSafetyStops([id_], reason=reason)
+    if re.fullmatch(r"[0-9]{1,12}(\.[0-9]{1,20})?", as_of := str(form.get("as_of", ""))):
+        operation.as_of = float(as_of)
     if scope == "marked":
         operation.only = [str(change) for change in form.getall("id", [])]
     elif scope == "kind":
@@ -117,7 +136,7 @@ async def release(request: WebRequest, ports: Ports, id_: Id) -> Response[str] |
     except MedmostError as error:
         return await _render_safety_stop(request, ports, id_, error)
     if result.proposal is not None:
-        return Redirect(f"/bulk/{result.proposal}?said=brake_proposed", status_code=303)
+        return Redirect(f"/bulk/{result.proposal}?said={said(operation, 'brake_proposed')}", status_code=303)
     if result.released:
         return Redirect("/brakes?said=brake", status_code=303)
-    return Redirect(f"/brakes/{id_}?said=brake_partly", status_code=303)
+    return Redirect(f"/brakes/{id_}?said={said(operation, 'brake_partly')}", status_code=303)

@@ -23,6 +23,7 @@ from medmost.features.daily_work.schedule.schemas import (
 from medmost.features.rollout.stages import pause_store
 from medmost.features.rollout.stages.pause_store import pause_details
 from medmost.logging import mask_user_text
+from medmost.operations.effects import Effect
 from medmost.store.records import cursors, inbox
 from medmost.store.transaction import Transaction
 from medmost.sync.engine import live_settings
@@ -90,6 +91,21 @@ async def read_now(app: App, request: ReadNow) -> dict[str, list[str]]:
     return {"hurried": kinds}
 
 
+def limits_effect(tx: Transaction, app: App, request: SetLimits | ResetLimits) -> Effect:
+    """Return the effect on a section. It names the replaced version, because the new values are typed in."""
+    override = live_settings.changes(tx).get(request.place)
+    if isinstance(request, SetLimits):
+        new = limits.validate_limits(app.config, request.place, request.values)
+        if override is None:
+            is_unchanged = limits.apply_overrides(app.config, {request.place: new}) == app.config
+        else:
+            is_unchanged = msgspec.json.encode(limits.values_of(new)) == msgspec.json.encode(override.values)
+        if is_unchanged:
+            return Effect()
+    version = f"set by {override.by} at {override.at}" if override else "configured"
+    return Effect(targets=(f"limits {request.place}, {version}",))
+
+
 async def set_limits(app: App, request: SetLimits) -> PlaceLimits:
     """Override the limits of one section: poll, brakes, gosuslugi or emias.
 
@@ -104,6 +120,8 @@ async def set_limits(app: App, request: SetLimits) -> PlaceLimits:
     change = Override(values=values, by=request.actor, at=app.context.clock.now(), why=reason)
 
     def write(tx: Transaction) -> None:
+        if not request.confirm(limits_effect(tx, app, request)):
+            return
         live_settings.store_override(tx, section, change)
         reason_entry = {"reason": reason} if reason else {}
         append_journal_entry(
@@ -123,8 +141,10 @@ async def reset_limits(app: App, request: ResetLimits) -> dict[str, str]:
     """
 
     def write(tx: Transaction) -> None:
-        if not live_settings.store_override(tx, request.place, None):
+        if request.place not in live_settings.changes(tx):
             raise Fatal("MM-LIMIT-NONE", _("this limit was not changed: nothing to reset"))
+        request.confirm(limits_effect(tx, app, request))
+        live_settings.store_override(tx, request.place, None)
         append_journal_entry(tx, app, {"act": "limits.reset", "place": request.place, "actor": request.actor})
 
     await app.database.write(write)

@@ -15,11 +15,14 @@ from litestar.response import Redirect
 
 from medmost.auth.roles import Right
 from medmost.config.limits import LIMIT_GROUPS
-from medmost.domain.errors import MedmostError
+from medmost.domain.errors import Fatal, MedmostError
 from medmost.domain.values.maintenance_windows import DAYS
 from medmost.features.daily_work.schedule.schemas import ReadNow, ResetLimits, SetLimits, ShowSchedule
 from medmost.i18n.labels import Choices, Label
 from medmost.i18n.names import Lang
+from medmost.operations.base import WriteOperation
+from medmost.translation import gettext as _
+from medmost.web.confirmations import said
 from medmost.web.guards import WebRequest
 from medmost.web.params import Ports
 from medmost.web.ports import ConsolePorts
@@ -83,11 +86,14 @@ async def _render_page(
     entered: Mapping[str, Any] = MappingProxyType({}),
 ) -> Response[str]:
     """Render the page. If the form of `section` was rejected, it stays open with the `entered` values."""
+    # Saving and resetting have the same digest, which names the displayed version of a section.
+    effects = await ports.effects([ResetLimits(place) for place in LIMIT_GROUPS])
     current_schedule = await ports.run(ShowSchedule())
     return render_screen(
         request,
         "schedule.html",
         schedule=current_schedule,
+        effects=dict(zip(LIMIT_GROUPS, effects, strict=True)),
         days=DAYS,
         format_window=format_window,
         rejected_section=section,
@@ -117,14 +123,14 @@ async def limit(request: WebRequest, ports: Ports, place: FromPath[str]) -> Resp
         raise NotFoundException
     form = await request.form()
     reason = str(form.get("reason", ""))
+    operation: WriteOperation[Any] = ResetLimits(place)
     try:
-        if form.get("act") == "reset":
-            await ports.run(ResetLimits(place))
-        else:
-            await ports.run(SetLimits(place, _parse_limits(place, form), reason))
+        if form.get("act") != "reset":
+            operation = SetLimits(place, _parse_limits(place, form), reason)
+        await ports.run(operation)
     except MedmostError as error:
         return await _render_page(request, ports, section=place, error=error, entered=form)
-    return Redirect("/schedule?said=limits", status_code=303)
+    return Redirect(f"/schedule?said={said(operation, 'limits')}", status_code=303)
 
 
 def _parse_limits(section: str, form: FormMultiDict) -> dict[str, Any]:
@@ -141,8 +147,11 @@ def _parse_limits(section: str, form: FormMultiDict) -> dict[str, Any]:
     windows = [str(window) for window in form.getall("window", [])]
     start = form.get("begin")
     end = form.get("end")
-    if start or end:
-        windows.append(f"{form.get('date') or form.get('day')} {start}-{end}")
+    day = form.get("date") or form.get("day", "daily")
+    if start and end:
+        windows.append(f"{day} {start}-{end}")
+    elif start or end or day != "daily":  # "daily" is preselected
+        raise Fatal("MM-LIMIT-VALUE", _("enter the start and the end of the maintenance window"))
     return values | {"maintenance": windows}
 
 

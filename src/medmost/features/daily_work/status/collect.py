@@ -44,6 +44,7 @@ from medmost.store.database import Reader, reading_on
 from medmost.store.history import channel_successes, incidents, stale_lists, streaks
 from medmost.store.leader import count_leases
 from medmost.store.records import (
+    audit_findings,
     backlog,
     conflicts,
     cursors,
@@ -91,6 +92,7 @@ def kinds_status(
         clinic_connections.load(tx) if has_withheld and with_refs else clinic_connections.Connections()
     )
     connecting = connection_scans.connecting_kinds(tx) if has_withheld else set()
+    findings = audit_findings.count_in_sync_pairs(tx)
     for kind in kinds:
         by_state = counts.get(kind, {})
         stage, safety_stop, paused = stages[kind]
@@ -105,6 +107,7 @@ def kinds_status(
         )
         not_connected = clinic_connections.count_withheld(tx, kind, connections[kind])
         total = sum(by_state.get(state, 0) for state in STATES)
+        by_state[PairState.IN_SYNC] = by_state.get(PairState.IN_SYNC, 0) - findings.get(kind, 0)
         statuses[kind] = KindStatus(
             stage=stage,
             pairs=total,
@@ -120,6 +123,7 @@ def kinds_status(
             not_connected_margin=not_connected.margin,
             connecting=kind in connecting,
             reviewed=result_review.count_reviewed(tx, total) if kind == RESULT else None,
+            findings=findings.get(kind, 0),
             stale=[],
             unreadable_keys={
                 system: refs

@@ -362,6 +362,8 @@ def _kind_view(
         for state, cause in REVIEW_FILTERS.items()
         if getattr(status, state)
     ]
+    if status.findings:
+        held.append((f"/tasks?cause=finding&kind={name}", PROBLEM_LABELS[lang]["finding"], status.findings))
     return KindView(
         name=name,
         title=kind_name(name, lang, titles),

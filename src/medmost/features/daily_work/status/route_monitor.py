@@ -185,6 +185,8 @@ class _Review:
                 return route.system in self._unavailable
             case RouteName.REMD:
                 return self._remd.documents == "emias" and Side.EMIAS in self._unavailable
+            case RouteName.SIGN_IN:
+                return route == routes.CARD_LOOKUP and Side.EMIAS in self._unavailable
             case RouteName.AUDIT:
                 return bool(self._unavailable)
             case _:

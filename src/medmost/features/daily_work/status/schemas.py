@@ -51,6 +51,7 @@ class KindStatus(Struct, kw_only=True):
     with this likely error. `connecting` means that `withheld` may still include a connected clinic's records.
     `reviewed` is the number of `pairs` that an unfinished review after an upgrade has checked.
     `rechecking` means that a changed mapping is being applied to the stored records, while writes continue.
+    `findings` counts the pairs that are not in `level` only because an audit has found a difference.
     """
 
     stage: str
@@ -78,6 +79,7 @@ class KindStatus(Struct, kw_only=True):
     connecting: bool = False
     reviewed: int | None = None
     rechecking: bool = False
+    findings: int = 0
 
     @property
     def is_scanning(self) -> bool:

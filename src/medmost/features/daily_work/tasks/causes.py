@@ -16,9 +16,11 @@ from medmost.i18n.choices import REASON_LABELS
 from medmost.i18n.labels import Choices, Label
 from medmost.i18n.names import Lang
 from medmost.operations.rights import Right
+from medmost.store.records import audit_findings
 
 CRITICAL, SERIOUS, MINOR = SEVERITIES = ("critical", "serious", "minor")
 SENTENCE: Final = "sentence"
+FINDING: Final = audit_findings.CAUSE
 
 
 class Party(StrEnum):
@@ -100,6 +102,14 @@ CAUSES: Final = {
         Label("a wrong or outdated copy awaits withdrawal"), "", _AUTOMATIC, severity=CRITICAL
     ),
     **_review(
+        "discarded",
+        "MM-DELIVERY-DEAD",
+        Label(
+            "The record is not sent until it changes or you check it again. If its copy was removed, the "
+            "citizen may have read outdated values."
+        ),
+    ),
+    **_review(
         "correction_held",
         "MM-CORRECTION-HELD",
         Label("The citizen may have read the old values. Fix the cause so that the correction is sent."),
@@ -133,6 +143,18 @@ CAUSES: Final = {
         Label("Not delivered within 72 hours. Retry or discard the delivery."),
         severity=CRITICAL,
         command="failed-deliveries retry",
+    ),
+    FINDING: Cause(
+        Label("an audit found a difference"),
+        "MM-AUDIT-APART",
+        Label(
+            "A shift lead reviews the planned repair and starts it. If no repair is planned, have the record "
+            "corrected in its system, and run an audit."
+        ),
+        Party.SHIFT_LEAD,
+        SERIOUS,
+        hides=False,
+        command="audit --repair",
     ),
     "paper_recipients": Cause(
         Label("new records are waiting, because paper consents do not cover REMD"),
@@ -539,6 +561,11 @@ def is_group_visit(detail: str) -> bool:
 def is_other_zone(detail: str) -> bool:
     """Return whether the detail of a cause names a start outside Moscow's time zone."""
     return detail.endswith(" zone")
+
+
+def can_work_on(role: Role, parties: Iterable[str]) -> bool:
+    """Return whether a role can open a task and act for any of its parties."""
+    return Right.RECORDS in RIGHTS[role] and any(PARTY_RIGHTS[party] in RIGHTS[role] for party in parties)
 
 
 def is_for(role: Role, parties: Iterable[str]) -> bool:

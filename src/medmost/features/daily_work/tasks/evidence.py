@@ -7,16 +7,26 @@ from typing import Any, Final, NamedTuple
 from msgspec import to_builtins
 
 from medmost.auth.roles import Right
-from medmost.features.citizens.citizen.schemas import MAX_TEXT_LENGTH, ListRecordReports, ListReports
-from medmost.features.common.views import record_names
-from medmost.features.daily_work.tasks.causes import CAUSE_LABELS, LOSS_LABELS, Party
+from medmost.domain.reasons import UNSEEN_NOTE
+from medmost.features.citizens.citizen.schemas import (
+    MAX_TEXT_LENGTH,
+    DecideReport,
+    ListRecordReports,
+    ListReports,
+)
+from medmost.features.citizens.links.schemas import ConfirmLink
+from medmost.features.common.views import findings_context, record_names
+from medmost.features.daily_work.tasks.causes import CAUSE_LABELS, FINDING, LOSS_LABELS, Party
 from medmost.features.daily_work.tasks.letters import REPORT_CAUSES
-from medmost.features.daily_work.tasks.schemas import ListAccepted, TaskDetails
+from medmost.features.daily_work.tasks.schemas import AcceptRecords, ListAccepted, TaskDetails
+from medmost.features.reconciliation.audit.schemas import ListFindings
 from medmost.features.records.conflicts.schemas import ListConflictPage, ListDisputedFields
 from medmost.features.records.conflicts.views import conflict_context
 from medmost.features.records.failed_deliveries.schemas import CountFailedDeliveries, ListFailedDeliveries
 from medmost.features.records.pairs.schemas import ListCauses, ListPairs, UnreadCause
 from medmost.i18n.labels import Choices, Label
+from medmost.operations.base import WriteOperation
+from medmost.operations.effects import Effect
 from medmost.web.filters import to_operation_fields
 from medmost.web.guards import WebRequest, page_language
 from medmost.web.params import LIST_PAGE_SIZE, current_user
@@ -98,6 +108,8 @@ EMPTY: Final[Context] = {
     "reports": [],
     "fixes": [],
     "accepted": [],
+    "open_findings": [],
+    "effects": {},
     "fields": None,
     "total": 0,
     "is_single": False,
@@ -151,6 +163,9 @@ async def _task_records(
     show_values = current_user(request).may(Right.VALUES)
     if task.cause in ("conflict", "dead"):
         return await of_filter(request, ports, RECORD_LISTS[task.cause], filters) | {"fields": None}
+    if task.cause == FINDING:
+        chosen = ListFindings(task.kind, task.detail, filters.get("clinic"))
+        return EMPTY | await findings_context(request, ports, chosen, filters)
     reported = {item.pair for item in details.items if item.cause in REPORT_CAUSES and show_values}
     reports = [
         report
@@ -182,9 +197,26 @@ async def _task_records(
 
 async def _complete(request: WebRequest, ports: ConsolePorts, context: Context) -> Context:
     context = EMPTY | context
+    context["effects"] = await _effects(ports, context)
     pairs = [row.pair for name in ("failed_deliveries", "rows", "reports") for row in context[name]]
     pairs += [row["pair"] for row in context["conflicts"]] + [row.record.pair for row in context["accepted"]]
     return context | {"record_names": await record_names(request, ports, sorted(set(pairs))[:LIST_PAGE_SIZE])}
+
+
+async def _effects(ports: ConsolePorts, context: Context) -> dict[tuple[str, int], Effect | None]:
+    """Return the effects of the rows' buttons, by action and ID. `("accept", 0)` covers the whole task."""
+    noted = {item.pair for item in context["items"] if item.cause == UNSEEN_NOTE}
+    operations: dict[tuple[str, int], WriteOperation[Any]] = {
+        ("accept", row.pair): AcceptRecords([row.pair], "")
+        for row in context["rows"]
+        if row.state == "foreign" or row.pair in noted
+    }
+    filters = context["list_filters"]
+    if operations and "task" in filters:
+        operations["accept", 0] = AcceptRecords([], "", filters["task"], filters.get("clinic"))
+    operations |= {("link", link.id): ConfirmLink(link.id) for link in context["links"].values()}
+    operations |= {("report", report.id): DecideReport(report.id, False, "") for report in context["reports"]}
+    return dict(zip(operations, await ports.effects(list(operations.values())), strict=True))
 
 
 async def _conflicts(request: WebRequest, ports: ConsolePorts, query: Context) -> Context:

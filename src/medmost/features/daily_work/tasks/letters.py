@@ -258,14 +258,13 @@ def _registry_entries(tx: Transaction, app: App, pair: int, lang: Lang) -> str:
     """Identify each registered version of a record as РЭМД does, on one line each."""
     row = pairs.by_ids(tx, app.context.cipher, [pair])[pair]
     line = Label("REMD number: {number}, localUid: {uid}, clinic's OID: {oid}").text(lang)
-    return "\n".join(
-        line.format(
-            number=item.contents.emdr_id or "–",
-            uid=item.uid,
-            oid=organization_and_patient(item.contents.file)[0],
-        )
+    entries = [
+        (item.contents.emdr_id, item.uid, organization_and_patient(item.contents.file)[0])
         for item in registered_versions(tx, app.context, row)
-    )
+    ]
+    if copy := row.pair.erased_copy:
+        entries = [(number, uid, copy.clinic) for number, uid in copy.documents]
+    return "\n".join(line.format(number=number or "–", uid=uid, oid=oid) for number, uid, oid in entries)
 
 
 def _doctor(app: App, row: PairRow, lang: Lang) -> str:

@@ -132,6 +132,7 @@ class TaskDetails(Struct):
     links: dict[int, SuspendedLink] = {}  # by the pair of the policy
     recipients: list[Recipient] = []
     safety_stops: list[int] = []
+    listed_at: float = 0  # when the newest item began, if the task has recipients
 
 
 class LetterLine(Struct, kw_only=True):
@@ -236,6 +237,7 @@ class WriteLetter(WriteOperation[Task]):
     waiting_until: Short = ""
     urgent_until: Short = ""
     clinic: Short | None = None
+    listed_at: float | None = None  # from `TaskDetails`: later records are left for another letter
 
 
 @operation("tasks.letter", Right.VALUES)

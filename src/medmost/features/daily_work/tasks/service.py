@@ -9,6 +9,7 @@ import orjson
 
 from medmost.app import App
 from medmost.auth import store as accounts
+from medmost.auth.roles import Role
 from medmost.domain.errors import Fatal
 from medmost.domain.marks import RESULT
 from medmost.domain.reasons import UNSEEN_NOTE
@@ -17,7 +18,7 @@ from medmost.features.citizens.links.evidence import differing_attributes
 from medmost.features.common.clinic_names import clinic_names
 from medmost.features.common.service import append_journal_entry, resolve_kinds
 from medmost.features.daily_work.tasks import grouping, letters, snapshot, store, titles
-from medmost.features.daily_work.tasks.causes import SENTENCE
+from medmost.features.daily_work.tasks.causes import SENTENCE, can_work_on
 from medmost.features.daily_work.tasks.grouping import TaskFilter, TaskGroups
 from medmost.features.daily_work.tasks.schemas import (
     LETTER_WAIT_DAYS,
@@ -42,11 +43,12 @@ from medmost.features.daily_work.tasks.schemas import (
     WriteLetter,
 )
 from medmost.features.daily_work.tasks.store import Problem, Selection
-from medmost.features.records.pairs.service import pair_line
+from medmost.features.records.pairs.service import pair_line, pair_lines
 from medmost.i18n.formatting import at
 from medmost.i18n.labels import Label
 from medmost.i18n.names import Lang
 from medmost.logging import mask
+from medmost.operations.effects import Effect, Loss
 from medmost.operations.rights import Right
 from medmost.operations.viewer import VIEWER, viewer_may
 from medmost.store.controls import drift, held_changes, hold_scopes, safety_stops, task_notes
@@ -65,6 +67,8 @@ from medmost.translation import gettext as _
 
 MAX_NOTES: Final = 50
 MAX_ITEMS_PER_RECORD: Final = 20
+REPEAT_SECONDS: Final = 3600
+"""Within this time, the same note by the same author is a repeated submission."""
 DAY: Final = 86_400
 MAX_WAIT_SECONDS: Final = 366 * DAY
 _LANGUAGES: Final[tuple[Lang, ...]] = ("ru", "en")
@@ -107,7 +111,7 @@ async def show_task(app: App, request: ShowTask) -> TaskDetails:
         note_ids = store.note_ids(tx, whole.selection, MAX_NOTES) if request.values else []
         return TaskDetails(
             _describe(tx, app, [task], current)[0],
-            [pair_line(app, rows[pair], request.values) for pair in page if pair in rows],
+            pair_lines(tx, app, [rows[pair] for pair in page if pair in rows], request.values),
             positions[page[-1]] if page and len(positions) > len(page) else None,
             [_note(*note) for note in task_notes.by_ids(tx, cipher, note_ids)],
             sorted({group.clinic for group in whole.groups} - {""}),
@@ -115,6 +119,7 @@ async def show_task(app: App, request: ShowTask) -> TaskDetails:
             _suspended_links(tx, app, [item.pair for item in listed if item.cause == "link"]),
             recipients,
             [stop.id for stop in _safety_stops(tx, task)],
+            store.latest_start(tx, task.selection) if recipients else 0,
         )
 
     return await app.database.read(read)
@@ -184,9 +189,12 @@ async def write_letter(app: App, request: WriteLetter) -> Task:
 
     def write(tx: Transaction) -> None:
         task = _at_clinic(_get_task(tx, app, request.task), request.clinic)
-        items = store.keys(tx, letters.addressed_to(task, request.recipient)._replace(only_open=True))
-        if not items:
+        selection = letters.addressed_to(task, request.recipient)
+        items = store.keys(tx, selection._replace(only_open=True, listed_at=request.listed_at))
+        if not items and request.listed_at is None:
             raise letters.nothing_to_write()
+        if not request.confirm(Effect(tuple(map(str, items)))):
+            return
         waits: dict[float, list[task_notes.ItemKey]] = {}
         urgent_pairs = {key[0] for key, urgency in items.items() if urgency == store.URGENT}
         for key in items:
@@ -246,7 +254,18 @@ async def update_task(app: App, request: UpdateTask) -> Task:
             account = accounts.by_name(tx, request.owner) if request.owner.isprintable() else None
             if account is None or account.disabled_at is not None:
                 raise Fatal("MM-TASK-INPUT", _("the owner must be an active console user"))
-        if note:
+            if not can_work_on(Role(account.role), task.groups.values()):
+                message = _("the role of {name} cannot work on this task: choose another owner")
+                raise Fatal("MM-TASK-INPUT", message.format(name=account.name))
+        waiting = _at_clinic(task, request.clinic if request.waiting_until is not None else None).selection
+        changes = {
+            "note": note and not _is_repeated_note(tx, app, task, note, request.actor),
+            "owner": request.owner is not None and not store.is_owned_by(tx, task.selection, request.owner),
+            "wait": request.waiting_until is not None and not store.waits_until(tx, waiting, until or 0),
+        }
+        if not request.confirm(Effect(tuple(name for name, differs in changes.items() if differs))):
+            return
+        if changes["note"]:
             task_notes.add(
                 tx,
                 app.context.cipher,
@@ -257,15 +276,22 @@ async def update_task(app: App, request: UpdateTask) -> Task:
                 author=request.actor,
                 at=task.now,
             )
-        if request.owner is not None:
-            store.set_owner(tx, task.selection, request.owner)
-        if request.waiting_until is not None:
-            items = store.keys(tx, _at_clinic(task, request.clinic).selection)
-            store.start_wait(tx, items, task.now, until or 0, author=request.actor)
+        if changes["owner"]:
+            store.set_owner(tx, task.selection, request.owner or "")
+        if changes["wait"]:
+            store.start_wait(tx, store.keys(tx, waiting), task.now, until or 0, author=request.actor)
         append_journal_entry(tx, app, {"act": "task.update", "actor": request.actor, "id": task.id})
 
     await app.database.write(write)
     return (await show_task(app, ShowTask(request.task, request.clinic, limit=0))).task
+
+
+def _is_repeated_note(tx: Transaction, app: App, task: TaskGroups, text: str, author: str) -> bool:
+    notes = task_notes.by_ids(tx, app.context.cipher, store.note_ids(tx, task.selection, MAX_NOTES))
+    return any(
+        (by, texts["text"]) == (author, text) and written_at > task.now - REPEAT_SECONDS
+        for written_at, by, texts in notes
+    )
 
 
 def _end_of_wait(app: App, day: str) -> float | None:
@@ -274,6 +300,25 @@ def _end_of_wait(app: App, day: str) -> float | None:
     if day and not (until and now < until <= now + MAX_WAIT_SECONDS):
         raise Fatal("MM-TASK-INPUT", _("enter a future date within a year, as YYYY-MM-DD"))
     return until
+
+
+def accept_effect(tx: Transaction, app: App, request: AcceptRecords) -> Effect:
+    return _effect_on(tx, _acceptable(tx, app, request))
+
+
+def _effect_on(tx: Transaction, items: Sequence[task_notes.ItemKey]) -> Effect:
+    """Name the items with their versions in the clinic's system, because a note may change again."""
+    versions = store.source_versions(tx, [key[0] for key in items])
+    return Effect(tuple(f"{key} {versions.get(key[0])}" for key in items))
+
+
+def _acceptable(tx: Transaction, app: App, request: AcceptRecords) -> list[task_notes.ItemKey]:
+    problems = [Problem("foreign", kind, "") for kind in app.context.mappings]
+    problems.append(Problem(UNSEEN_NOTE, RESULT, ""))
+    if not request.task:
+        return list(store.keys(tx, Selection(problems, app.context.clock.now(), pairs=request.pairs)))
+    task = _at_clinic(_get_task(tx, app, request.task), request.clinic)
+    return [key for key in store.keys(tx, task.selection) if Problem(*key[1:]) in problems]
 
 
 async def accept_records(app: App, request: AcceptRecords) -> int:
@@ -285,19 +330,18 @@ async def accept_records(app: App, request: AcceptRecords) -> int:
         Fatal: MM-TASK-INPUT if there is no reason or no such record, or if the task has changed.
     """
     reason = mask(request.reason.strip())
-    problems = [Problem("foreign", kind, "") for kind in app.context.mappings]
-    problems.append(Problem(UNSEEN_NOTE, RESULT, ""))
 
     def write(tx: Transaction) -> int:
         now = app.context.clock.now()
-        if request.task:
-            task = _at_clinic(_get_task(tx, app, request.task), request.clinic)
-            items = [key for key in store.keys(tx, task.selection) if Problem(*key[1:]) in problems]
-            if len(items) != request.count:
-                raise Fatal("MM-TASK-INPUT", _("the task's records have changed: review them and try again"))
-        else:
-            ids = set(request.pairs)
-            items = [key for key in store.keys(tx, Selection(problems, now)) if key[0] in ids]
+        items = _acceptable(tx, app, request)
+        if request.seen is not None:
+            groups = [items] if request.task or not items else [[key] for key in items]
+            for group in groups:  # each selected row has its own digest
+                request.confirm(_effect_on(tx, group))
+            if not items:
+                return 0
+        elif request.task and len(items) != request.count:
+            raise Fatal("MM-TASK-INPUT", _("the task's records have changed: review them and try again"))
         foreign = [key for key in items if key[1] != UNSEEN_NOTE]
         if foreign and not reason:
             raise Fatal("MM-TASK-INPUT", _("enter the reason why these records can stay as they are"))
@@ -314,6 +358,14 @@ async def accept_records(app: App, request: AcceptRecords) -> int:
     return await app.database.write(write)
 
 
+def sentence_effect(tx: Transaction, app: App, request: ConfirmSentence) -> Effect:
+    task = _get_task(tx, app, request.task)
+    if task.key.cause != SENTENCE:
+        raise Fatal("MM-TASK-INPUT", _("this task is not about a repeated sentence"))
+    text = _("Every result with this sentence is withdrawn from Gosuslugi. This cannot be undone.")
+    return Effect((task.key.detail,), losses=(Loss("copies", text),))
+
+
 async def confirm_sentence(app: App, request: ConfirmSentence) -> dict[str, str]:
     """Record that a repeated sentence reveals a test, and plan the withdrawal of the copies that have it.
 
@@ -322,11 +374,11 @@ async def confirm_sentence(app: App, request: ConfirmSentence) -> dict[str, str]
     """
 
     def write(tx: Transaction) -> None:
-        task = _get_task(tx, app, request.task)
-        if task.key.cause != SENTENCE:
-            raise Fatal("MM-TASK-INPUT", _("this task is not about a repeated sentence"))
-        sentences.confirm(tx, task.key.detail, task.now)
-        append_journal_entry(tx, app, {"act": "task.confirm", "actor": request.actor, "id": task.id})
+        effect = sentence_effect(tx, app, request)
+        request.confirm(effect)
+        (sentence,) = effect.targets
+        sentences.confirm(tx, sentence, app.context.clock.now())
+        append_journal_entry(tx, app, {"act": "task.confirm", "actor": request.actor, "id": request.task})
 
     await app.database.write(write)
     if not app.engine.running:  # a service does this in the background
@@ -338,8 +390,8 @@ async def reopen_record(app: App, request: ReopenRecord) -> None:
     """End the acceptance of a record, if it has one."""
 
     def write(tx: Transaction) -> None:
-        store.end_acceptance(tx, request.pair)
-        append_journal_entry(tx, app, {"act": "task.reopen", "actor": request.actor, "id": request.pair})
+        if request.confirm(Effect((str(request.pair),) if store.end_acceptance(tx, request.pair) else ())):
+            append_journal_entry(tx, app, {"act": "task.reopen", "actor": request.actor, "id": request.pair})
 
     await app.database.write(write)
 

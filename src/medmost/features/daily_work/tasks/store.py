@@ -17,7 +17,7 @@ from medmost.store.channels.documents import OVERDUE_AFTER_SECONDS
 from medmost.store.controls.task_items import ACCEPTED
 from medmost.store.controls.task_notes import ItemKey
 from medmost.store.controls.trials import PATIENCE_SETTING
-from medmost.store.records import sentences
+from medmost.store.records import audit_findings, sentences
 from medmost.store.records.deliveries import AWAITS_PAPER, IS_FAILED
 from medmost.store.transaction import Transaction, query_in
 
@@ -69,6 +69,7 @@ _SOURCES: Final = {
         "told_at",
         kind="'policy'",
     ),
+    audit_findings.CAUSE: _Source(audit_findings.TASK_ITEMS, "opened_at", "what", exposed="exposed"),
     "defaults": _Source(f"delivery WHERE reason = '{WaitReason.DEFAULTS}'", "first_at"),
     "unsigned": _Source("document WHERE state = 'unsigned'", f"made_at + {OVERDUE_AFTER_SECONDS}"),
     # A user may be limited to one clinic's double entry, so these tasks list no records.
@@ -145,7 +146,8 @@ class Group(NamedTuple):
 class Selection(NamedTuple):
     """The items with some problems, optionally at one clinic, and with a record in the system `side`.
 
-    `pairs` limits them to one page of records, and `only_open` to those that do not wait.
+    `pairs` limits them to one page of records, and `only_open` to those that do not wait. `listed_at`
+    excludes the items that began later.
     """
 
     problems: Collection[Problem]
@@ -154,6 +156,7 @@ class Selection(NamedTuple):
     side: Side | None = None
     pairs: Sequence[int] | None = None
     only_open: bool = False
+    listed_at: float | None = None
 
     def query(self) -> tuple[str, list[Any]]:
         """Return a subquery with the columns of `_items`, and its parameters."""
@@ -178,6 +181,9 @@ class Selection(NamedTuple):
                 part += f" AND item.pair IN ({', '.join(f'{pair:d}' for pair in self.pairs) or 'NULL'})"
             if self.only_open:
                 part += " AND task_wait.until IS NULL"
+            if self.listed_at is not None:
+                part += " AND COALESCE(item.since, 0) <= ?"
+                values.append(self.listed_at)
             parts.append(part)
         return f"({' UNION ALL '.join(parts)}) AS item", values
 
@@ -320,6 +326,33 @@ def keys(tx: Transaction, selection: Selection) -> dict[ItemKey, int]:
     return {(row[0], row[1], row[2], row[3]): row[4] for row in tx.execute(query, values)}
 
 
+def latest_start(tx: Transaction, selection: Selection) -> float:
+    source, values = selection.query()
+    return float(tx.execute(f"SELECT MAX(since) FROM {source}", values).fetchone()[0] or 0)
+
+
+def source_versions(tx: Transaction, pairs: Sequence[int]) -> dict[int, int]:
+    return dict(query_in(tx, "SELECT id, e_version FROM pair WHERE id IN (?…)", (), pairs))
+
+
+def is_owned_by(tx: Transaction, selection: Selection, owner: str) -> bool:
+    """Return whether all items have this owner, and no other user has reserved one."""
+    source, values = selection.query()
+    query = (
+        f"SELECT 1 FROM {source} LEFT JOIN task_owner ON {_covers('task_owner')} "
+        "LEFT JOIN assignment ON assignment.pair = item.pair AND assignment.until > ? "
+        "WHERE COALESCE(owner, '') != ? OR person != ? LIMIT 1"
+    )
+    return tx.execute(query, (*values, selection.now, owner, owner)).fetchone() is None
+
+
+def waits_until(tx: Transaction, selection: Selection, until: float) -> bool:
+    """Return whether the wait of all items ends at this time. 0 means that none of them waits."""
+    source, values = selection.query()
+    query = f"SELECT 1 FROM {source} WHERE COALESCE(until, 0) != ? LIMIT 1"
+    return tx.execute(query, (*values, until)).fetchone() is None
+
+
 def start_wait(
     tx: Transaction, chosen: Iterable[ItemKey], now: float, until: float, *, author: str, reason: str = ""
 ) -> None:
@@ -344,8 +377,9 @@ def accepted(tx: Transaction, after: int, limit: int) -> list[tuple[int, float, 
     return list(tx.execute(query, (ACCEPTED, after, limit)))
 
 
-def end_acceptance(tx: Transaction, pair: int) -> None:
-    tx.execute("DELETE FROM task_wait WHERE pair = ? AND until = ?", (pair, ACCEPTED))
+def end_acceptance(tx: Transaction, pair: int) -> bool:
+    """End the acceptance of a record. Return False if it has none."""
+    return tx.execute("DELETE FROM task_wait WHERE pair = ? AND until = ?", (pair, ACCEPTED)).rowcount > 0
 
 
 def suspended_links(tx: Transaction, pairs: Sequence[int]) -> list[int]:

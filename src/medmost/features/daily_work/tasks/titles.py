@@ -11,6 +11,7 @@ from medmost.domain.record import Side
 from medmost.features.common.service import field_title, kind_title
 from medmost.features.daily_work.tasks.causes import (
     CAUSES,
+    FINDING,
     LOSS_LABELS,
     OTHER_ZONE_TITLE,
     PARTY_LABELS,
@@ -20,6 +21,7 @@ from medmost.features.daily_work.tasks.causes import (
 )
 from medmost.features.daily_work.tasks.grouping import IDENTITY_REVIEW, OTHER_ZONE, PER_CLINIC, TaskGroups
 from medmost.features.daily_work.tasks.store import Problem
+from medmost.i18n.choices import FINDING_LABELS
 from medmost.i18n.field_errors import invalid_reason
 from medmost.i18n.labels import Label
 from medmost.i18n.names import Lang, system_name
@@ -103,7 +105,7 @@ def _problem_title(app: App, problem: Problem, lang: Lang) -> str:
         )
     if problem.cause == "brake" and problem.detail in REASONS:
         return f"{label}: {REASONS[problem.detail].text(lang)}"
-    has_detail = problem.detail and problem.cause in ("link", "refused")
+    has_detail = problem.detail and problem.cause in ("link", "refused", FINDING)
     return f"{label} ({_detail(app, problem, lang)})" if has_detail else label
 
 
@@ -121,6 +123,8 @@ def _detail(app: App, problem: Problem, lang: Lang) -> str:
         return LOSS_LABELS[lang][problem.detail]
     if awaits_resource(problem.cause, problem.detail):
         return invalid_reason(problem.detail.rpartition(" ")[2], "", lang)
+    if problem.cause == FINDING:
+        return FINDING_LABELS[lang][problem.detail]
     if problem.cause == "link":
         return Message.of(Suspension(problem.detail)).text(lang)
     if problem.cause in ("conflict", "drift", "labels"):

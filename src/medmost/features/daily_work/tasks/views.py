@@ -26,9 +26,11 @@ from medmost.features.daily_work.tasks.causes import (
     CAUSES,
     LETTER_REQUESTS,
     PARTY_LABELS,
+    SENTENCE,
     SEVERITY_LABELS,
     Party,
     advice_for,
+    can_work_on,
     is_for,
 )
 from medmost.features.daily_work.tasks.evidence import RECORD_FILTER_LABELS, RECORD_LISTS
@@ -51,6 +53,7 @@ from medmost.features.records.conflicts.views import last_decision
 from medmost.features.records.pairs.choices import ATTRIBUTE_LABELS
 from medmost.features.records.pairs.schemas import ListClinics
 from medmost.i18n.safety_stops import REASONS
+from medmost.web.confirmations import said
 from medmost.web.filters import (
     MAX_DIGITS,
     TASK_FILTERS,
@@ -198,6 +201,8 @@ async def _task_page(
         entered={**_proposed_dates(details.recipients), **stored, **entered},
         safety_stops=await _safety_stops(ports, details.safety_stops),
         reasons=REASONS,
+        can_own=can_work_on(current_user(request).role, task.parties),
+        sentence_effect=await ports.effect(ConfirmSentence(id_)) if task.cause == SENTENCE else None,
         approver=Party.SHIFT_LEAD,
         filters=filters,
         clinics=[clinic for clinic in clinics if clinic.oid in details.clinics],
@@ -274,11 +279,13 @@ async def update(request: WebRequest, ports: Ports, task: FromPath[str]) -> Resp
     )
     if form.get("take"):
         owner = current_user(request).name
+    operation = UpdateTask(task, owner, until, entered["note"].replace("\r\n", "\n"), clinic)
     try:
-        saved = await ports.run(UpdateTask(task, owner, until, entered["note"].replace("\r\n", "\n"), clinic))
+        saved = await ports.run(operation)
     except Fatal as error:
         return await _task_page(request, ports, task, error, entered)
-    return Redirect(task_address({"task": saved.id, "clinic": clinic}, said="task_saved"), status_code=303)
+    address = task_address({"task": saved.id, "clinic": clinic}, said=said(operation, "task_saved"))
+    return Redirect(address, status_code=303)
 
 
 @post("/tasks/{task:str}/letter", include_in_schema=False, opt=WORK, status_code=200)
@@ -287,13 +294,15 @@ async def write_letter(request: WebRequest, ports: Ports, task: FromPath[str]) -
     recipient = str(form.get("recipient", ""))
     dates = {name: str(form[name]) for name in ("until", "urgent_until") if name in form}
     clinic = _filters(request).get("clinic")
+    operation = WriteLetter(task, recipient, dates.get("until", ""), dates.get("urgent_until", ""), clinic)
+    with suppress(ValueError):
+        operation.listed_at = float(str(form.get("listed_at")))
     try:
-        saved = await ports.run(
-            WriteLetter(task, recipient, dates.get("until", ""), dates.get("urgent_until", ""), clinic)
-        )
+        saved = await ports.run(operation)
     except Fatal as error:
         return await _task_page(request, ports, task, error, dates)
-    address = task_address(_filters(request) | {"task": saved.id}, said="letter_written", letter=recipient)
+    confirmation = said(operation, "letter_written")
+    address = task_address(_filters(request) | {"task": saved.id}, said=confirmation, letter=recipient)
     return Redirect(address, status_code=303)
 
 
@@ -319,17 +328,20 @@ async def accept(request: WebRequest, ports: Ports) -> Response[str] | Redirect:
     if count := integer_filter({"all": form.get("all", "")}, "all"):
         filters = _filters(request)
         operation = AcceptRecords([], reason, filters.get("task"), filters.get("clinic"), count)
+    elif not ids:
+        return Redirect(task_address(_filters(request), said="bulk_none"), status_code=303)
     try:
         await ports.run(operation)
     except Fatal as error:
         return await _page_with_error(request, ports, error, reason=reason)
-    return Redirect(task_address(_filters(request), said="accepted"), status_code=303)
+    return Redirect(task_address(_filters(request), said=said(operation, "accepted")), status_code=303)
 
 
 @post("/pairs/{pair:int}/reopen", include_in_schema=False, opt=WORK, status_code=303)
 async def reopen(ports: Ports, pair: Id) -> Redirect:
-    await ports.run(ReopenRecord(pair))
-    return Redirect("/tasks?cause=accepted&said=reopened", status_code=303)
+    operation = ReopenRecord(pair)
+    await ports.run(operation)
+    return Redirect(f"/tasks?cause=accepted&said={said(operation, 'reopened')}", status_code=303)
 
 
 @post("/reports/{id_:int}/decide", include_in_schema=False, opt=WORK, status_code=200)

@@ -13,9 +13,10 @@
 replaces the first two steps for each.
 
 `service` handles the requests. `repair` plans and applies fixes, and `report` and `period_report` export the
-results. `schedule` queues the nightly audit.
+results. `schedule` queues the nightly audit. `open_findings` stores the findings for their records and tasks,
+and `findings_service` repairs them from the console.
 
 - Commands: `medmost audit`
 - Pages: `/runs`, `/runs/{what}/{id}`
-- Tables: `audit_coverage`
+- Tables: `audit_coverage`, `audit_finding`
 """

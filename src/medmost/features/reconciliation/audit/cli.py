@@ -11,6 +11,7 @@ import typer
 from medmost.features.daily_work.status.cli import EXCLUDED_STATES, print_skipped
 from medmost.features.reconciliation.audit.report_text import LABELS
 from medmost.features.reconciliation.audit.schemas import (
+    MAX_DISPLAYED_FINDINGS,
     REGISTRY_REMARKS,
     WRONG_COPIES,
     AuditNow,
@@ -162,6 +163,9 @@ def _print_repaired(result: AuditResult) -> None:
     print_localized(_("Repaired: {repaired} of {total}").format(repaired=repaired, total=total))
     if summary.listed:
         print_localized(_("Awaiting an operator: {count}, see medmost tasks").format(count=summary.listed))
+    for finding in summary.held[:MAX_DISPLAYED_FINDINGS]:
+        reason = localized(LABELS[finding.plan.removeprefix("person ")])
+        out.print(f"  {display_name(finding.kind)} {finding.key}: {reason}")
 
 
 def print_coverage(result: AuditResult) -> None:

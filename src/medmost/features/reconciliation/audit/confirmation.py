@@ -241,7 +241,9 @@ class Confirmer:
         if is_valid_alone(kind, side, _fields(only)):
             return one_sided_category(kind), []
         is_released = kind.key_released(_fields(only))
-        if is_replaced(kind, side, only.observation.ref, known_pair, is_released=is_released):
+        ref = only.observation.ref
+        is_moved = is_released and known_pair is None and only.moved_to is not None
+        if is_moved or is_replaced(kind, side, ref, known_pair, is_released=is_released):
             return "former", []
         unknown = known_pair is None or known_pair.state == PairState.FOREIGN
         if unknown and cannot_be_created(kind, side.other):

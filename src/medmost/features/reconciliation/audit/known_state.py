@@ -215,6 +215,9 @@ def is_replaced(
         return is_released and known_pair.state in (PairState.IN_SYNC, PairState.CLOSED)
     if is_deleted_record and known_pair.state == PairState.IN_SYNC:
         return True
+    is_merged = known_pair.state == PairState.CLOSED and not any(known_pair.refs.values())
+    if is_merged and kind.is_appointment and side is Side.EMIAS and not known_pair.has_deletion:
+        return is_released  # the visit was moved to the time of a booking, and has joined that pair
     return (is_released or not kind.is_appointment) and is_previous_id(side, ref, known_pair)
 
 

@@ -19,8 +19,10 @@ from medmost.domain.record import BOTH, Observation, Side
 from medmost.domain.rollout.stages import Stage
 from medmost.domain.safety_stops import Limit
 from medmost.domain.states import PairState
+from medmost.features.reconciliation.audit.confirmation import RECENT_CHANGE_SECONDS
 from medmost.features.reconciliation.audit.documents import PLANS, resubmit_document
 from medmost.features.reconciliation.audit.known_state import (
+    DOCUMENT,
     KnownPair,
     RecordLocation,
     awaits_document,
@@ -58,6 +60,10 @@ MAX_PLANNED_FINDINGS = 500
 """The maximum number of findings that get a repair plan, because each plan reads the records again."""
 SIDE_EFFECTS = frozenset({*PLANS, "slot_leaked"})
 """The findings that are repaired in the system itself, without a delivery."""
+_STOPS_WRITES = frozenset(
+    (PairState.CONFLICT, PairState.REFUSED, PairState.INVALID, PairState.AMBIGUOUS, PairState.QUARANTINED)
+)
+"""The states in which a delivery can end without its write."""
 
 
 class _RollbackPlan(Exception):
@@ -74,7 +80,7 @@ class _BatchResult(msgspec.Struct):
 
     def passes_trial(self, finding: AuditFinding) -> bool:
         """Return whether the repair withdraws the finding's copy during a trial."""
-        owner = _owner(finding, self.known)
+        owner = find_owner(finding, self.known)
         return owner is not None and owner.pair in self.repaired and self.repaired[owner.pair].passes_trial
 
 
@@ -127,15 +133,21 @@ async def find_undelivered(
     context: Context, database: Database, findings: Sequence[AuditFinding], totals: RepairSummary
 ) -> None:
     """Add the queued findings that the engine has not delivered to `totals`. Call this once it is idle."""
-    left = {finding.identity for finding in totals.left}
+    left = {finding.identity for finding in (*totals.left, *totals.held)}
     handled = [item for item in findings if item.what not in SIDE_EFFECTS and item.identity not in left]
     double_entry_kinds = await database.read(_double_entry_kinds)
     for kind in context.mappings:
         kind_findings = [finding for finding in handled if finding.kind == kind]
         for start in range(0, len(kind_findings), PAGE):
             batch = kind_findings[start : start + PAGE]
-            known = await database.read(partial(find_known_pairs, kind=kind, locations=_locations(batch)))
-            undelivered = [finding for finding in batch if _is_undelivered(context, finding, known)]
+            known = await database.read(partial(find_known_pairs, kind=kind, locations=locations_of(batch)))
+            undelivered = []
+            for finding in batch:
+                if reason := _reason_not_written(context, finding, known):
+                    totals.queued -= 1
+                    totals.hold(finding, reason)
+                elif any(owner.delivering for owner in _writing_owners(finding, known)):
+                    undelivered.append(finding)
             if kind in double_entry_kinds:  # staff must correct the copies that this stage does not retract
                 totals.left += undelivered
                 totals.queued -= len(undelivered)
@@ -143,14 +155,27 @@ async def find_undelivered(
                 totals.pending += undelivered
 
 
-def _is_undelivered(
+def _writing_owners(finding: AuditFinding, known: Mapping[RecordLocation, KnownPair]) -> list[KnownPair]:
+    owners = [known[location] for location in locations_of([finding]) if location in known]
+    return owners[:1] if finding.what in WRONG_COPIES else owners
+
+
+def _reason_not_written(
     context: Context, finding: AuditFinding, known: Mapping[RecordLocation, KnownPair]
-) -> bool:
-    owners = [known[location] for location in _locations([finding]) if location in known]
-    if finding.what in WRONG_COPIES:  # a pending review does not explain a wrong copy
-        kind = context.kind(finding.kind)
-        return any(owner.delivering and not awaits_document(kind, owner) for owner in owners[:1])
-    return any(owner.delivering and not _is_listed(context, finding, owner) for owner in owners)
+) -> str | None:
+    """Return the state in which a queued repair waits for a person, or None if it is written or queued."""
+    kind = context.kind(finding.kind)
+    for owner in _writing_owners(finding, known):
+        if finding.what in WRONG_COPIES:  # a pending review does not explain a wrong copy
+            if owner.cause == Reason.NOT_WITHDRAWN:
+                return PairState.REFUSED.value
+            return DOCUMENT if owner.delivering and awaits_document(kind, owner) else None
+        state, unexplained = explain_difference(kind, finding.what, finding.fields, owner)
+        if state is None and len(unexplained) < len(finding.fields) and not owner.delivering:
+            return PairState.CONFLICT.value  # in some of the fields
+        if state is not None and (owner.delivering or state in _STOPS_WRITES):
+            return state
+    return None
 
 
 async def release_quarantined(
@@ -184,8 +209,8 @@ async def release_quarantined(
 
 async def plan(
     context: Context, database: Database, systems: Mapping[Side, System], findings: Sequence[AuditFinding]
-) -> None:
-    """Set the `plan` of each finding to the action that a repair would take.
+) -> set[str]:
+    """Set the `plan` of each finding, and return the IDs of those that polling will not end.
 
     Examples are `gosuslugi create`, `emias put phone` and `person conflict`. During double entry, medmost
     only withdraws wrong copies, so any other plan is a manual action: `person enter_emias` for a record that
@@ -194,6 +219,7 @@ async def plan(
     Neither the systems nor the database are modified. Errors from the systems are propagated.
     """
     double_entry_kinds = await database.read(_double_entry_kinds)
+    missed = set()
     for kind in context.mappings:
         kind_findings = [
             finding
@@ -203,6 +229,8 @@ async def plan(
         for start in range(0, len(kind_findings), PAGE):
             batch = kind_findings[start : start + PAGE]
             records, lost = await _fetch_records(context, database, systems, batch)
+            known = await database.read(partial(find_known_pairs, kind=kind, locations=locations_of(batch)))
+            missed |= {item.id for item in batch if _was_missed(context, item, known, records, lost)}
             await _witness_deletions(context, database, systems, records)
             try:
                 await database.write(
@@ -220,6 +248,37 @@ async def plan(
                         and not finding.plan.startswith("person ")
                     ):
                         finding.plan = f"person {MANUAL_ACTIONS.get(finding.what, 'correct')}"
+    return missed
+
+
+def _was_missed(
+    context: Context,
+    finding: AuditFinding,
+    known: Mapping[RecordLocation, KnownPair],
+    records: Sequence[MappedObservation],
+    lost: Sequence[RecordLocation],
+) -> bool:
+    """Return whether each record of a finding is stored as it was read, or changed before the last polls."""
+    owner = find_owner(finding, known)
+    locations = {*locations_of([finding]), *(owner.refs.items() if owner else ())}
+    if owner is not None and owner.state == PairState.BEHIND:  # a read is pending
+        return False
+    if any(side is Side.EMIAS and (side, ref) in locations for side, ref in lost):
+        return False  # verification finds a deletion without a tombstone
+    for read in (record.observation for record in records):
+        if (read.side, read.ref) not in locations:
+            continue
+        holder = known.get((read.side, read.ref), owner)
+        is_stored = (
+            holder is not None
+            and holder.refs[read.side] == read.ref
+            and (holder.has_deletion if read.gone else read.version <= holder.versions[read.side])
+        )
+        is_lost_copy = read.side is Side.GOSUSLUGI and read.inferred
+        is_old = read.stamp and context.clock.now() - read.stamp.timestamp() >= RECENT_CHANGE_SECONDS
+        if not (is_stored or is_lost_copy or is_old):
+            return False
+    return True
 
 
 def _masked_patient(context: Context, finding: AuditFinding, records: Sequence[MappedObservation]) -> str:
@@ -264,11 +323,11 @@ def _repair_batch(
         tx, context, records, {ref for side, ref in lost if side is Side.EMIAS}, correlation
     )
     learned = ingest_mapped(tx, context, records, purpose=purpose, correlation=correlation).new_count
-    known = find_known_pairs(tx, kind, _locations(batch))
+    known = find_known_pairs(tx, kind, locations_of(batch))
     unreadable = {record.observation.ref for record in records if is_unreadable(record.observation.doc)}
     tasks = []
     for finding in batch:
-        owner = _owner(finding, known)
+        owner = find_owner(finding, known)
         if owner is not None and owner.refs[Side.EMIAS] not in unreadable:
             gone = [side for side, ref in lost if owner.refs[side] == ref]
             tasks.append(RepairTask(owner.pair, finding.fields, gone))
@@ -278,7 +337,7 @@ def _repair_batch(
         if source is not None and is_hidden and (Side.GOSUSLUGI, source.refs[Side.GOSUSLUGI]) in lost:
             tasks.append(RepairTask(source.pair, lost=[Side.GOSUSLUGI]))
     results = repair_pairs(tx, context, REPAIR.action, tasks, correlation)
-    return _BatchResult(learned, results, find_known_pairs(tx, kind, _locations(batch)))
+    return _BatchResult(learned, results, find_known_pairs(tx, kind, locations_of(batch)))
 
 
 def _detach_lost_successors(
@@ -301,25 +360,27 @@ def _detach_lost_successors(
     finish(work)
 
 
-def _owner(finding: AuditFinding, known: Mapping[RecordLocation, KnownPair]) -> KnownPair | None:
-    return next((known[location] for location in _locations([finding]) if location in known), None)
+def find_owner(finding: AuditFinding, known: Mapping[RecordLocation, KnownPair]) -> KnownPair | None:
+    return next((known[location] for location in locations_of([finding]) if location in known), None)
 
 
 def _count_outcome(
     context: Context, finding: AuditFinding, result: _BatchResult, totals: RepairSummary, *, sends: bool
 ) -> None:
     """Count a finding as queued for delivery, waiting for an operator or unresolved."""
-    owners = [result.known[location] for location in _locations([finding]) if location in result.known]
+    owners = [result.known[location] for location in locations_of([finding]) if location in result.known]
     is_sent = sends and finding.what != "orphan" and any(owner.delivering for owner in owners)
     if finding.what in WRONG_COPIES:  # a wrong copy stays a finding until it is retracted
         if any(owner.delivering or owner.state == PairState.CLOSED for owner in owners[:1]):
             totals.queued += 1
         else:
             totals.left.append(finding)
-    elif is_sent or _keeps_returned_copy(finding, _owner(finding, result.known)):
+    elif is_sent or _keeps_returned_copy(finding, find_owner(finding, result.known)):
         totals.queued += 1
-    elif finding.what != "orphan" and any(_is_listed(context, finding, owner) for owner in owners):
-        totals.listed += 1
+    elif finding.what != "orphan" and any(
+        states := [_open_state(context, finding, owner) for owner in owners]
+    ):
+        totals.hold(finding, next(filter(None, states)))
     else:
         totals.left.append(finding)
 
@@ -332,12 +393,12 @@ def _keeps_returned_copy(finding: AuditFinding, owner: KnownPair | None) -> bool
     return is_returned and is_in_sync and owner is not None and owner.refs[Side.GOSUSLUGI] == copy_ref
 
 
-def _is_listed(context: Context, finding: AuditFinding, owner: KnownPair) -> bool:
-    return explain_difference(context.kind(finding.kind), finding.what, finding.fields, owner)[0] is not None
+def _open_state(context: Context, finding: AuditFinding, owner: KnownPair) -> str | None:
+    return explain_difference(context.kind(finding.kind), finding.what, finding.fields, owner)[0]
 
 
 def _describe_plan(context: Context, finding: AuditFinding, result: _BatchResult) -> str:
-    owner = _owner(finding, result.known)
+    owner = find_owner(finding, result.known)
     pair_result = result.repaired.get(owner.pair) if owner is not None else None
     if owner is not None and owner.cause == Reason.WENT_BACK and not owner.awaits_repair:
         return f"person lost_{owner.detail}"
@@ -351,7 +412,7 @@ def _describe_plan(context: Context, finding: AuditFinding, result: _BatchResult
     ]
     if writes:
         return "; ".join(writes)
-    return f"person {pair_result.state}" if _is_listed(context, finding, owner) else "person"
+    return f"person {pair_result.state}" if _open_state(context, finding, owner) else "person"
 
 
 async def _fetch_records(
@@ -362,12 +423,12 @@ async def _fetch_records(
     If a finding has no reference for one side, the reference stored in its pair is read instead.
     """
     kind = batch[0].kind
-    locations = _locations(batch)
+    locations = locations_of(batch)
     semaphore = asyncio.Semaphore(MAX_CONCURRENT_READS)
     known = await database.read(partial(find_known_pairs, kind=kind, locations=locations))
     locations += [(side, ref) for owner in known.values() for side, ref in owner.refs.items() if ref]
     if context.declared_kind(kind).moved_from is not None:  # a lost visit's original may stand again
-        missing = [_owner(finding, known) for finding in batch if finding.what == MISSING_AT[Side.EMIAS]]
+        missing = [find_owner(finding, known) for finding in batch if finding.what == MISSING_AT[Side.EMIAS]]
         locations += await database.read(partial(_clinic_locations, owners=list(filter(None, missing))))
     locations = list(dict.fromkeys(locations))
 
@@ -409,7 +470,7 @@ async def _witness_deletions(
     return limit
 
 
-def _locations(findings: Sequence[AuditFinding]) -> list[RecordLocation]:
+def locations_of(findings: Sequence[AuditFinding]) -> list[RecordLocation]:
     locations: list[RecordLocation] = []
     for finding in findings:
         for side in BOTH:

@@ -69,10 +69,18 @@ def report_file(
     kinds: Mapping[str, Kind],
     lang: Lang = "ru",
     trend: Sequence[RunRow] = (),
+    *,
+    signed: tuple[str, str] | None = None,
 ) -> bytes:
-    """Return the contents of a report file. `suffix` must be one of `SUFFIXES`."""
+    """Return the contents of a report file.
+
+    `suffix` must be one of `SUFFIXES`. `signed` contains the approver and the time of the sign-off.
+    """
     titles = _titles(kinds, lang)
     sheets = _sheets(report, kinds, lang)
+    if signed:
+        header = [label("approver", lang), label("signed_at", lang)]
+        sheets["signed"] = ReportTable(header, [list(signed)])
     variables: dict[str, Any] = {
         "report": report,
         "titles": titles,

@@ -17,7 +17,7 @@ MIN_AUDIT_INTERVAL_SECONDS = 12 * 3600.0
 """The minimum time between scheduled audits, and before an installation's first one, in seconds."""
 REPEAT_DELAYS_SECONDS = (600.0, 1200.0, 1800.0, 2700.0)
 """The delay before each repeat of a night's audit. Together, they almost fill the default window."""
-SCHEDULE = "schedule"
+SCHEDULE = runs.SCHEDULE
 _REPEAT = "audit.repeat"
 
 

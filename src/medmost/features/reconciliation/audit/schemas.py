@@ -3,14 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import Any, Final, Literal, get_args
+from hashlib import sha256
+from typing import Annotated, Any, Final, Literal, get_args
 
 import msgspec
 from msgspec import UNSET, Struct, UnsetType
 
 from medmost.domain.record import Side
 from medmost.files.output import OutputFile
-from medmost.operations.base import Request, WriteOperation, operation
+from medmost.operations.base import LocalizedText, Request, Short, WriteOperation, operation
 from medmost.operations.rights import Right
 
 What = Literal[
@@ -61,6 +62,8 @@ NON_RECORD_CATEGORIES: Final = (
 MISSING_AT: dict[Side, What] = {Side.GOSUSLUGI: "missing_at_gosuslugi", Side.EMIAS: "missing_at_emias"}
 MAX_LISTED = 10_000
 """The maximum number of findings listed in a report. Additional findings are only counted."""
+MAX_DISPLAYED_FINDINGS = 50
+"""The maximum number of findings that are formatted for display. The report contains the full list."""
 
 
 class AuditFinding(msgspec.Struct, kw_only=True):
@@ -80,6 +83,12 @@ class AuditFinding(msgspec.Struct, kw_only=True):
     def identity(self) -> tuple[object, ...]:
         """A value that is equal for the same difference, whichever system's record revealed it."""
         return self.kind, self.what, frozenset((*self.refs.items(), *self.others))
+
+    @property
+    def id(self) -> str:
+        """The ID under which the finding is stored. It is the same in every audit."""
+        refs = sorted(f"{side} {ref}" for side, ref in self.refs.items() if ref)
+        return sha256(repr((self.kind, self.what, refs, sorted(self.others))).encode()).hexdigest()[:20]
 
 
 class VerifiedSlice(msgspec.Struct, kw_only=True):
@@ -275,9 +284,10 @@ REPORT_FILE = OutputFile("report", "MM-AUDIT-REPORT", existing="overwrite")
 class RepairSummary(Struct, kw_only=True):
     """The result of a repair.
 
-    `queued` objects will be delivered by the engine, and `listed` objects are now waiting for an operator.
-    The findings in `left` are unchanged and must be fixed in the system that stores the record. `pending`
-    lists the queued findings that were not delivered, for example because of the stage or a pause.
+    `queued` objects will be delivered by the engine, and `listed` objects are now waiting for an operator or
+    a signature. `held` lists them, with the reason as their `plan`. The findings in `left` are unchanged and
+    must be fixed in the system that stores the record. `pending` lists the queued findings that were not
+    delivered, for example because of the stage or a pause.
     """
 
     read: int = 0
@@ -287,6 +297,17 @@ class RepairSummary(Struct, kw_only=True):
     released: int = 0  # pairs released from quarantine
     left: list[AuditFinding] = []
     pending: list[AuditFinding] = []
+    held: list[AuditFinding] = []
+
+    @property
+    def written(self) -> int:
+        """The number of findings that were repaired."""
+        return self.queued - len(self.pending)
+
+    def hold(self, finding: AuditFinding, reason: str) -> None:
+        """Count a finding that was not written, because its record now waits for a person."""
+        self.listed += 1
+        self.held.append(msgspec.structs.replace(finding, plan=f"person {reason}"))
 
 
 class UnsentKind(Struct):
@@ -351,6 +372,48 @@ class AuditNow(WriteOperation[AuditResult]):
             return 1
         repaired = response.repaired if response.findings else None
         return int(bool(repaired.left or repaired.pending) if repaired else not response.healthy)
+
+
+MAX_OPEN_FINDINGS: Final = 50
+"""The maximum number of findings in a list, and in one repair while a user waits."""
+
+
+class OpenFinding(Struct, kw_only=True):
+    """A finding that is neither repaired nor gone. `pair` is None if medmost has not stored its record.
+
+    `repair` describes the plan, and is empty until the repair has been planned.
+    """
+
+    id: str
+    pair: int | None
+    finding: AuditFinding
+    repair: LocalizedText
+    is_repairable: bool
+    since: float
+
+
+@operation("findings.list", Right.RECORDS)
+class ListFindings(Request[list[OpenFinding]]):
+    """List the open findings of audits, with their planned repairs
+
+    Without `pair`, the list contains the first 50 findings that have a task.
+    """
+
+    kind: str | None = None
+    what: str | None = None
+    clinic: str | None = None
+    pair: int | None = None
+    ids: list[str] | None = None
+
+
+@operation("findings.repair", Right.BULK)
+class RepairFindings(WriteOperation[RepairSummary]):
+    """Repair up to 50 open findings
+
+    Their records are read again first. A finding that has ended is skipped.
+    """
+
+    ids: Annotated[list[Short], msgspec.Meta(max_length=MAX_OPEN_FINDINGS)]
 
 
 class Period(Struct, kw_only=True):

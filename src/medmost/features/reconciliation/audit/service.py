@@ -15,7 +15,7 @@ from medmost.domain.errors import Transient
 from medmost.domain.rollout.stages import Stage
 from medmost.features.common.service import resolve_kinds
 from medmost.features.daily_work.status.service import until_delivered
-from medmost.features.reconciliation.audit import lost_period
+from medmost.features.reconciliation.audit import lost_period, open_findings
 from medmost.features.reconciliation.audit.lost_period import LostRecord
 from medmost.features.reconciliation.audit.owner_changes import ingest_owner_changes
 from medmost.features.reconciliation.audit.period import compared_periods
@@ -26,6 +26,7 @@ from medmost.features.reconciliation.audit.restores import changed_around_restor
 from medmost.features.reconciliation.audit.schedule import SCHEDULE, count_result
 from medmost.features.reconciliation.audit.schemas import (
     FOR_INFORMATION,
+    MAX_DISPLAYED_FINDINGS,
     WRONG_COPIES,
     AuditFinding,
     AuditNow,
@@ -47,8 +48,6 @@ from medmost.store.transaction import Transaction
 
 DAY = 86400.0
 TREND_RUNS = 30
-MAX_DISPLAYED_FINDINGS = 50
-"""The maximum number of findings that are formatted for display. The report contains the full list."""
 
 
 async def audit_now(app: App, request: AuditNow, progress: Progress) -> AuditResult:
@@ -142,8 +141,9 @@ async def _process_report(
 ) -> dict[str, Any]:
     """Plan the repair and apply it if requested, then store the report and send notifications."""
     repaired = None
+    missed: set[str] = set()
     try:
-        await plan(app.context, app.database, app.systems, report.findings)
+        missed = await plan(app.context, app.database, app.systems, report.findings)
     except Transient:  # the findings are still valid without a repair plan
         run.summary["planned"] = False
     lost_period.add_to_report(report, lost, is_recovered=request.repair)
@@ -158,13 +158,14 @@ async def _process_report(
     if repaired is None and request.actor == SCHEDULE:
         unresolved = await ingest_owner_changes(app, report.findings)
     await _update_gates(app, report, [*unresolved, *(repaired.pending if repaired else ())])
+    # The writes of a repair can also end the findings that it has left, such as a missing parent.
+    is_settling = repaired is not None and bool(repaired.pending or lost)
+    await open_findings.track(app, report, unresolved, missed, is_settling=is_settling)
     result = report.as_json()
     run.summary |= report.summary()
     if repaired is not None:
         result["repaired"] = msgspec.to_builtins(repaired)
-        run.summary["repaired"] = (
-            repaired.queued - len(repaired.pending) + repaired.listed + repaired.released
-        )
+        run.summary["repaired"] = repaired.written
     result["run"], run.report = run.id, dict(result)
     await app.database.write(
         lambda tx: _record_result(

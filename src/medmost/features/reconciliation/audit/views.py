@@ -5,15 +5,22 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any, Final
 
+import msgspec
 from litestar import Response, get, post
 from litestar.exceptions import NotFoundException
 from litestar.params import FromPath
 from litestar.response import Redirect
 
 from medmost.auth.roles import AUTO_REFRESH, REPORTS, SETTINGS, STATE, VALUES, Right
-from medmost.features.common.views import kinds_of
+from medmost.features.common.views import findings_context, kinds_of
 from medmost.features.reconciliation.audit.report import describe_repair
-from medmost.features.reconciliation.audit.schemas import FOR_INFORMATION
+from medmost.features.reconciliation.audit.schemas import (
+    FOR_INFORMATION,
+    MAX_OPEN_FINDINGS,
+    AuditFinding,
+    ListFindings,
+    RepairFindings,
+)
 from medmost.features.reconciliation.runs.choices import (
     AUDIT_LABELS,
     PLAN_LABELS,
@@ -25,15 +32,18 @@ from medmost.features.reconciliation.runs.choices import (
 from medmost.features.reconciliation.runs.schemas import (
     ListRuns,
     MakeReport,
+    ReportedRun,
     ShowFindingValues,
     ShowRun,
     SignRun,
     StartRun,
 )
 from medmost.i18n.formatting import compared, format_value
+from medmost.web.confirmations import said
 from medmost.web.csv_export import XLSX
+from medmost.web.filters import MAX_DIGITS, return_address
 from medmost.web.guards import WebRequest, page_language
-from medmost.web.params import Id, Ports
+from medmost.web.params import Id, Ports, current_user
 from medmost.web.ports import ConsolePorts
 from medmost.web.rendering import render_screen
 
@@ -50,13 +60,17 @@ async def _render_runs(request: WebRequest, ports: ConsolePorts) -> Response[str
     completed_audits = [
         item for item in reversed(runs_by_type["audit"]) if item.state == "done" and item.summary
     ]
+    kinds = await kinds_of(ports)
+    choices = [StartRun(what, kind) for what in ("audit", "plan") for kind in (None, *kinds)]
     return render_screen(
         request,
         "runs.html",
+        start_effects=await ports.effects(choices),
         runs_by_type=runs_by_type,
         has_active_runs=has_active_runs,
         completed_audits=completed_audits,
-        kinds=await kinds_of(ports),
+        kinds=kinds,
+        migrations=await ports.effects([StartRun("migration", kind) for kind in (None, *kinds)]),
         run_list_labels=RUN_LIST_LABELS,
         run_state_labels=RUN_STATE_LABELS,
         total_labels=TOTAL_LABELS,
@@ -89,8 +103,27 @@ async def migrate(request: WebRequest, ports: Ports) -> Redirect:
 
 async def _queue_run(request: WebRequest, ports: ConsolePorts, what: str) -> Redirect:
     kind = str((await request.form()).get("kind", "")) or None
-    await ports.run(StartRun(what=what, kind=kind))
-    return Redirect("/runs?said=run_asked", status_code=303)
+    operation = StartRun(what=what, kind=kind)
+    await ports.run(operation)
+    return Redirect(f"/runs?said={said(operation, 'run_asked')}", status_code=303)
+
+
+@post("/findings/repair", include_in_schema=False, opt={"right": Right.BULK}, status_code=303)
+async def repair(request: WebRequest, ports: Ports) -> Redirect:
+    """Repair the findings that a page listed, and return to that page."""
+    ids = [str(id_) for id_ in (await request.form()).getall("id", [])]
+    operation = RepairFindings(ids[:MAX_OPEN_FINDINGS])
+    totals = await ports.run(operation)
+    if totals.left or totals.held:
+        confirmation = "repair_partly"
+    else:
+        confirmation = said(operation, "repair_queued") if totals.pending or not totals.queued else "repaired"
+    default = "/tasks"
+    for name, page in (("run", "/runs/audit"), ("pair", "/pairs")):
+        number = request.query_params.get(name, "")
+        if number.isascii() and number.isdigit() and len(number) < MAX_DIGITS:
+            default = f"{page}/{number}"
+    return Redirect(return_address(request, default, said=confirmation), status_code=303)
 
 
 @post("/runs/{what:str}/{id_:int}/sign", include_in_schema=False, opt={"right": Right.SIGN}, status_code=303)
@@ -131,7 +164,27 @@ async def finding(
         rows.append(
             (row.title[lang], compared(gosuslugi_text, emias_text), compared(emias_text, gosuslugi_text))
         )
-    return render_screen(request, "finding.html", run_type=what, run_id=id_, index=number, rows=rows)
+    report = _audit_report(await ports.run(ShowRun(what, id_)))
+    chosen = ListFindings(ids=_finding_ids(report["findings"][number : number + 1]))
+    back = {"run": id_} if what == "audit" else {}
+    return render_screen(
+        request,
+        "finding.html",
+        run_type=what,
+        run_id=id_,
+        index=number,
+        rows=rows,
+        **await findings_context(request, ports, chosen, back),
+    )
+
+
+def _audit_report(run: ReportedRun) -> dict[str, Any]:
+    stored = run.report or {}
+    return stored.get("compared") or stored  # the report of a migration contains its final audit
+
+
+def _finding_ids(findings: list[dict[str, Any]]) -> list[str]:
+    return [finding.id for finding in msgspec.convert(findings, list[AuditFinding])]
 
 
 @get("/runs/{what:str}/{id_:int}", include_in_schema=False, opt=REPORTS)
@@ -140,9 +193,11 @@ async def run(request: WebRequest, ports: Ports, what: FromPath[str], id_: Id) -
     if what not in RUN_TYPES:
         raise NotFoundException
     details = await ports.run(ShowRun(what, id_))
-    stored = details.report or {}
-    report = stored.get("compared") or stored  # the report of a migration contains its final audit
+    report = _audit_report(details)
     findings = list(report.get("findings") or [])
+    ids = _finding_ids(findings[:MAX_LISTED_FINDINGS])
+    still_open = await ports.run(ListFindings(ids=ids)) if current_user(request).may(Right.RECORDS) else []
+    pairs = {row.id: row.pair for row in still_open}
     findings += [item for item in report.get("foreign") or [] if item.get("what") in FOR_INFORMATION]
 
     def describe_plan(plan: str, kind: str) -> str:
@@ -158,6 +213,8 @@ async def run(request: WebRequest, ports: Ports, what: FromPath[str], id_: Id) -
         count_rows=_count_rows(report.get("kinds") or {}),
         findings=findings[:MAX_LISTED_FINDINGS],
         finding_count=len(findings),
+        finding_pairs={index: pairs[id_] for index, id_ in enumerate(ids) if id_ in pairs},
+        sign_effect=await ports.effect(SignRun(what, id_)),
         audit_labels=AUDIT_LABELS,
         plan_labels=PLAN_LABELS,
         run_state_labels=RUN_STATE_LABELS,

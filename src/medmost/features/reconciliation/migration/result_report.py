@@ -26,7 +26,6 @@ _LABELS: Final[dict[str, Message]] = {
     "value": _("Value"),
     "records_read": _("Records read"),
     "read_error": _("Reading failed"),
-    "signed": _("Signed off"),
     "final_audit": _("Final audit"),
     "not_audited": _("No final audit was run"),
     "compared": _("Objects compared"),

@@ -23,6 +23,7 @@ from medmost.domain.record import BOTH, Side
 from medmost.domain.rollout.stages import Stage
 from medmost.features.common.service import append_journal_entry, resolve_kinds
 from medmost.features.daily_work.status.service import deliver_all
+from medmost.features.reconciliation.audit import open_findings
 from medmost.features.reconciliation.audit.report import check_target
 from medmost.features.reconciliation.audit.sliced import audit_in_full, audit_in_slices
 from medmost.features.reconciliation.migration.dry_run import plan_migration
@@ -268,6 +269,7 @@ async def _final_audit(app: App, kinds: list[str], run: RunTracker) -> ComparedK
         report = await audit_in_slices(app, full, "sliced", run)
     else:
         report = await audit_in_full(app, full, run, min_memory_mb=0)  # every record has a pair by now
+    await open_findings.track(app, report, report.findings)
     return ComparedKinds(report.healthy, report.summary()["kinds"], report.findings[:100], report.scope)
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
+from medmost.i18n.choices import FINDINGS
 from medmost.i18n.labels import Choices, Label
 
 RUN_TYPE_LABELS: Final = Choices(
@@ -67,11 +68,9 @@ PLAN_LABELS: Final = Choices(
 
 AUDIT_LABELS: Final = Choices(
     {
-        "differing": Label("differing"),
+        **FINDINGS,
         "document_erased": Label("document of an erased patient"),
-        "document_lost": Label("document not found in REMD"),
         "document_unknown": Label("registered in REMD outside medmost"),
-        "duplicate": Label("possible duplicates"),
         "emias": Label("in EMIAS"),
         "expired": Label("past"),
         "findings": Label("findings"),
@@ -79,19 +78,11 @@ AUDIT_LABELS: Final = Choices(
         "former": Label("replaced"),
         "from_list": Label("checked by the version in the list"),
         "gosuslugi": Label("in Gosuslugi"),
-        "invalid": Label("invalid data"),
         "level": Label("in sync"),
-        "missing_at_emias": Label("missing in EMIAS"),
-        "missing_at_gosuslugi": Label("missing in Gosuslugi"),
         "moving": Label("changed during the audit"),
-        "neither_changed": Label("differ without any change"),
         "no_consent": Label("no consent"),
-        "outdated_copy": Label("outdated copy on display"),
-        "misplaced_copy": Label("copy that the citizen must not see"),
         "changed_at_restore": Label("deleted or replaced around a restore"),
         "lost_at_restore": Label("lost in the restore"),
-        "slot_leaked": Label("reserved without a visit"),
-        "orphan": Label("refer to a missing record"),
         "recalled": Label("unchanged since the last audit"),
         "rejected": Label("rejected"),
         "registry_unavailable": Label("not compared with REMD, which is unavailable"),

@@ -11,7 +11,7 @@ import orjson
 
 from medmost.app import App
 from medmost.domain.errors import Fatal
-from medmost.features.common.service import append_journal_entry, resolve_kinds
+from medmost.features.common.service import append_journal_entry, kind_heading, resolve_kinds
 from medmost.features.reconciliation.runs import store as runs
 from medmost.features.reconciliation.runs.schemas import (
     ListRuns,
@@ -22,9 +22,13 @@ from medmost.features.reconciliation.runs.schemas import (
     SignRun,
     StartRun,
 )
+from medmost.mapping.version import kind_hash
+from medmost.operations.effects import Effect, Loss
+from medmost.store.controls import stages
 from medmost.store.history import journal
-from medmost.store.transaction import Transaction
+from medmost.store.transaction import Transaction, lock_exclusive
 from medmost.translation import gettext as _
+from medmost.translation import join
 
 MAX_LISTED_RUNS = 500
 
@@ -54,13 +58,70 @@ async def show_run(app: App, request: ShowRun) -> ReportedRun:
     return ReportedRun(**_response_fields(run, app.context.clock.now()), report=report)
 
 
-async def start_run(app: App, request: StartRun) -> dict[str, int]:
-    """Queue a run and return its ID immediately. The scheduler starts it within seconds if it is idle."""
-    what = _parse_run_type(request.what)
+def _effect_of_migration(tx: Transaction, app: App, request: StartRun) -> Effect:
+    """Return the effect of queueing a migration. It is empty if the same migration is already queued."""
+    latest = next(iter(runs.newest(tx, "migration", limit=1)), None)
+    if latest and latest.state == "asked" and latest.wish.get("kind") == request.kind:
+        return Effect()
+    current = stages.stages(tx)
+    kinds = resolve_kinds(app, request.kind)
+    written = [kind for kind in kinds if current[kind].stage.share]
+    warning = _(
+        "Creates, overwrites and deletes records in both systems until they match: {kinds}. "
+        "To count these changes first, plan a migration."
+    ).format(kinds=join(", ", (kind_heading(app, kind) for kind in written)))
+    return Effect(
+        targets=(
+            f"migration after {latest.id if latest else None}",
+            *(
+                f"{kind} at {current[kind].stage}, {kind_hash(app.context.mappings[kind].rule)}"
+                for kind in kinds
+            ),
+        ),
+        losses=(Loss("migration", warning),) if written else (),
+        summary=_("Runs a migration, which reads both systems in full."),
+    )
+
+
+def _options(request: StartRun) -> dict[str, Any]:
+    return {name: value for name in ("kind", "repair") if (value := getattr(request, name))}
+
+
+def _same_runs(tx: Transaction, request: StartRun) -> list[runs.RunRow]:
+    """Return the recent runs that users requested with the same options, newest first."""
+    recent = runs.newest(tx, _parse_run_type(request.what))
+    return [run for run in recent if run.wish == _options(request) and run.actor != runs.SCHEDULE]
+
+
+def start_run_effect(tx: Transaction, app: App, request: StartRun) -> Effect:
+    """Return no effect while the same run is in progress. A form is outdated after that run has ended."""
+    if request.what == "migration":
+        return _effect_of_migration(tx, app, request)
     resolve_kinds(app, request.kind)
-    options = {name: value for name in ("kind", "repair") if (value := getattr(request, name))}
+    latest = next(iter(_same_runs(tx, request)), None)
+    if latest and latest.state in ("asked", "running") and not latest.is_stalled(app.context.clock.now()):
+        return Effect()
+    summary = _("Starts a new run.")
+    if latest:
+        summary = _("Starts a new run. The last one with these options was no. {id}.").format(id=latest.id)
+    return Effect((f"{request.what} {_options(request)} after {latest and latest.id}",), summary=summary)
+
+
+async def start_run(app: App, request: StartRun) -> dict[str, int]:
+    """Queue a run and return its ID immediately. The scheduler starts it within seconds if it is idle.
+
+    A repeated form returns the run that it has queued.
+    """
+    what = _parse_run_type(request.what)
+    options = _options(request)
 
     def write(tx: Transaction) -> int:
+        lock_exclusive(tx)  # prevent two requests from each queuing the run
+        if not request.confirm(start_run_effect(tx, app, request)):
+            if what == "migration":
+                return runs.newest(tx, what, limit=1)[0].id
+            if request.seen is not None:  # a program may need a run that starts after its request
+                return _same_runs(tx, request)[0].id
         entry = {"act": f"{what}.ask", "actor": request.actor, **options}
         append_journal_entry(tx, app, entry)
         return runs.enqueue(tx, what, request.actor, options, app.context.clock.now())
@@ -68,6 +129,25 @@ async def start_run(app: App, request: StartRun) -> dict[str, int]:
     id_ = await app.database.write(write)
     app.wakeup.notify("runs")
     return {"id": id_}
+
+
+def _signable_run(tx: Transaction, request: SignRun) -> runs.RunRow:
+    run = runs.by_id(tx, request.id)
+    if run is None or run.what != request.what:
+        raise not_found_error(request.id)
+    if run.signed_at is not None:
+        raise Fatal("MM-RUN-SIGN", _("run {id} is already signed off").format(id=run.id))
+    if run.state != "done":
+        raise Fatal("MM-RUN-SIGN", _("run {id} has not completed").format(id=run.id))
+    return run
+
+
+def sign_run_effect(tx: Transaction, _app: App, request: SignRun) -> Effect:
+    run = _signable_run(tx, request)
+    return Effect(
+        targets=(f"run {run.id} of {run.finished_at}",),
+        summary=_("The report will name you as its approver. This cannot be undone."),
+    )
 
 
 async def sign_run(app: App, request: SignRun) -> SignedRun:
@@ -82,16 +162,8 @@ async def sign_run(app: App, request: SignRun) -> SignedRun:
     by = request.by.strip() or request.actor
 
     def write(tx: Transaction) -> SignedRun:
-        run = runs.by_id(tx, id_)
-        if run is None or run.what != what:
-            raise not_found_error(id_)
-        if run.state != "done" or run.signed_at is not None:
-            message = (
-                _("run {id} is already signed off").format(id=id_)
-                if run.signed_at
-                else _("run {id} has not completed").format(id=id_)
-            )
-            raise Fatal("MM-RUN-SIGN", message)
+        request.confirm(sign_run_effect(tx, app, request))
+        run = _signable_run(tx, request)
         signed_content = orjson.dumps([run.summary, runs.report(tx, id_)], option=orjson.OPT_SORT_KEYS)
         digest = hashlib.sha256(signed_content).hexdigest()
         now = app.context.clock.now()

@@ -27,6 +27,8 @@ STALLED_AFTER_SECONDS = 900.0
 """The number of seconds without progress after which a run is considered stalled."""
 LOST_AFTER_SECONDS = 4 * STALLED_AFTER_SECONDS
 """The number of seconds without progress after which a run is marked as lost."""
+SCHEDULE = "schedule"
+"""The actor of scheduled runs."""
 MAX_REPORTS = 60
 """The number of full reports retained for each type of run. Older summaries remain for the trend."""
 _COLUMNS = (

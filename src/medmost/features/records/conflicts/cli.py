@@ -22,7 +22,7 @@ from medmost.features.records.conflicts.schemas import (
     ShowConflict,
 )
 from medmost.i18n.choices import CONFLICT_STATE_LABELS, EDIT_LABELS, PRESENCE_LABELS, RESOLUTION_LABELS
-from medmost.terminal.execute import fetch, run_and_confirm, run_and_print
+from medmost.terminal.execute import ask_in_terminal, fetch, run_and_confirm, run_and_print
 from medmost.terminal.formatting import at, display_name, table, translate
 from medmost.terminal.options import Clinic, Config, Json, Kind, Older
 from medmost.terminal.output import lang, localized, out, print_error, print_localized
@@ -182,9 +182,12 @@ def conflicts_resolve(
         print_error(Fatal("MM-CLI-RESOLVE", _("specify either --take gosuslugi|emias or --set FIELD=VALUE")))
         raise typer.Exit(2)
     if alike and take is not None:
-        run_and_print(config, ResolveAlike(id=id_, take=take), json, at_terminal=print_bulk_result)
+        for_group = ResolveAlike(id=id_, take=take)
+        ask_in_terminal(config, for_group, json)
+        run_and_print(config, for_group, json, at_terminal=print_bulk_result)
     field, __, value = (set_ or "").partition("=")
     request = ResolveConflict(id=id_, take=take, field=field, value=value or None)
+    ask_in_terminal(config, request, json)
     run_and_confirm(config, request, json)
 
 
@@ -196,4 +199,6 @@ def conflicts_restore(
     json: Json = False,
 ) -> None:
     """Restore an overwritten value in both systems."""
-    run_and_confirm(config, RestoreValue(id=id_, take=take), json)
+    request = RestoreValue(id=id_, take=take)
+    ask_in_terminal(config, request, json)
+    run_and_confirm(config, request, json)

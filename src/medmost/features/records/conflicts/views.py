@@ -16,6 +16,11 @@ from medmost.domain.record import Side
 from medmost.features.common.views import record_names
 from medmost.features.daily_work.bulk.schemas import Bulk, ShowBulk
 from medmost.features.records.assignments.schemas import ListAssignments
+from medmost.features.records.conflicts.decision_effects import (
+    deletion_by,
+    effect_of_decision,
+    effect_of_stopping,
+)
 from medmost.features.records.conflicts.schemas import (
     Conflict,
     ListConflictPage,
@@ -29,6 +34,7 @@ from medmost.features.records.pairs.schemas import Card, ShowCard
 from medmost.i18n.formatting import compared, format_value
 from medmost.i18n.names import Lang
 from medmost.translation import gettext as _
+from medmost.web.confirmations import said
 from medmost.web.filters import (
     MAX_DIGITS,
     TASK_FILTERS,
@@ -66,7 +72,13 @@ def conflict_context(row: dict[str, Any], lang: Lang) -> dict[str, Any]:
     if "codes" in row:
         texts = {side: format_value(row[side], row["codes"], lang) for side, __ in SIDES}
         row["segments"] = {side: compared(texts[side], texts[other]) for side, other in SIDES}
-    return row | {"just_closed": False}
+    effects = {
+        side: effect_of_decision(
+            row["id"], side, deletion_by(side, row["kind"], row["field"], row["presence"])
+        )
+        for side, __ in SIDES
+    }
+    return row | {"just_closed": False, "effects": effects}
 
 
 async def _render_conflict(
@@ -77,6 +89,7 @@ async def _render_conflict(
     query = parse_filters(request, *TASK_FILTERS)
     details = await ports.run(ShowConflict(id=id_, values=show_values))
     lang = page_language(request)
+    restores = {side: await ports.effect(RestoreValue(id=id_, take=side)) for side in details.former}
     if is_htmx_request(request):
         row = conflict_context(to_builtins(details), lang) | {"just_closed": details.state != "open"}
         row["undo_seconds"] = seconds_left(details.undo_until)
@@ -85,6 +98,7 @@ async def _render_conflict(
             request,
             "conflict_row.html",
             conflict=row,
+            restores=restores,
             show_values=show_values,
             error=error,
             filters=query,
@@ -98,6 +112,12 @@ async def _render_conflict(
         request,
         "conflict.html",
         conflict=conflict_context(to_builtins(details), lang),
+        restores=restores,
+        alike={
+            side: await ports.effect(ResolveAlike(id=id_, take=side))
+            for side, __ in SIDES
+            if details.alike > 1
+        },
         other_fields=other_fields,
         baseline=format_value(details.settled, details.codes or {}, lang) if show_values else "",
         card=card,
@@ -137,7 +157,12 @@ def undo_offer(details: Conflict, query_string: str) -> dict[str, Any] | None:
 def bulk_undo_offer(bulk: Bulk) -> dict[str, Any] | None:
     """Return the equivalent of `undo_offer` for a bulk action."""
     remaining_seconds = seconds_left(bulk.undo_until)
-    return {"url": f"/bulk/{bulk.id}/undo", "seconds": remaining_seconds} if remaining_seconds else None
+    offer = {
+        "url": f"/bulk/{bulk.id}/undo",
+        "seconds": remaining_seconds,
+        "seen": effect_of_stopping(bulk.id).digest,
+    }
+    return offer if remaining_seconds else None
 
 
 async def last_decision(request: WebRequest, ports: ConsolePorts) -> dict[str, Any] | None:
@@ -223,11 +248,10 @@ async def resolve(request: WebRequest, ports: Ports, id_: Id) -> Response[str] |
         return await _render_conflict(request, ports, id_)
     query = parse_filters(request, *TASK_FILTERS)
     next_id = await _next_conflict(request, ports, id_, query) if form.get("then") == "next" else None
+    outcome = {"said": said(decision, "resolved"), "undo": id_}
     if next_id is not None:
-        return Redirect(
-            f"/conflicts/{next_id}{list_address(query, said='resolved', undo=id_)}", status_code=303
-        )
-    return Redirect(task_address({"cause": "conflict"} | query, said="resolved", undo=id_), status_code=303)
+        return Redirect(f"/conflicts/{next_id}{list_address(query, **outcome)}", status_code=303)
+    return Redirect(task_address({"cause": "conflict"} | query, **outcome), status_code=303)
 
 
 async def _next_conflict(
@@ -254,13 +278,17 @@ async def resolve_alike(request: WebRequest, ports: Ports, id_: Id) -> Response[
     try:
         if take not in tuple(Side):
             raise Fatal("MM-CONFLICT-FIELD", _("choose one of the systems"))
-        bulk = await ports.run(ResolveAlike(id=id_, take=take, undo=True))
+        decision = ResolveAlike(id=id_, take=take, undo=True)
+        bulk = await ports.run(decision)
     except MedmostError as error:
         return await _render_conflict(request, ports, id_, error)
     if bulk.state == "proposed":
-        return Redirect(f"/bulk/{bulk.id}?said=bulk_proposed", status_code=303)
+        return Redirect(f"/bulk/{bulk.id}?said={said(decision, 'bulk_proposed')}", status_code=303)
     query = parse_filters(request, *TASK_FILTERS)
-    return Redirect(task_address({"cause": "conflict"} | query, said="alike", bulk=bulk.id), status_code=303)
+    confirmation = "bulk_partly" if bulk.result and bulk.result.skipped else said(decision, "alike")
+    return Redirect(
+        task_address({"cause": "conflict"} | query, said=confirmation, bulk=bulk.id), status_code=303
+    )
 
 
 @post("/conflicts/{id_:int}/undo", include_in_schema=False, opt=WORK, status_code=200)
@@ -280,13 +308,14 @@ async def undo(request: WebRequest, ports: Ports, id_: Id) -> Response[str] | Re
 async def restore(request: WebRequest, ports: Ports, id_: Id) -> Response[str] | Redirect:
     """Restore the value of one system that the decision replaced."""
     form = await request.form()
-    take = str(form.get("answer", ""))
-    reason = str(form.get("reason", ""))
+    operation = RestoreValue(id=id_, take=str(form.get("answer", "")), reason=str(form.get("reason", "")))
     try:
-        await ports.run(RestoreValue(id=id_, take=take, reason=reason))
+        await ports.run(operation)
     except MedmostError as error:
-        return await _render_conflict(request, ports, id_, error, reason=reason)
+        return await _render_conflict(request, ports, id_, error)
     if is_htmx_request(request):
         return await _render_conflict(request, ports, id_)
     query = parse_filters(request, *TASK_FILTERS)
-    return Redirect(f"/conflicts/{id_}{list_address(query, said='restored')}", status_code=303)
+    return Redirect(
+        f"/conflicts/{id_}{list_address(query, said=said(operation, 'restored'))}", status_code=303
+    )

@@ -12,7 +12,7 @@ from medmost.features.records.failed_deliveries.schemas import (
     ListFailedDeliveries,
     RetryFailedDeliveries,
 )
-from medmost.terminal.execute import run_and_confirm, run_and_print
+from medmost.terminal.execute import ask_in_terminal, run_and_confirm, run_and_print
 from medmost.terminal.formatting import at, display_name, table, translate
 from medmost.terminal.options import Clinic, Config, Json, Kind, Older, Values
 from medmost.terminal.output import lang, localized, out, print_localized
@@ -84,6 +84,8 @@ def failed_drop(
 ) -> None:
     """Discard failed deliveries.
 
-    The target record stays unchanged until either record changes.
+    A copy that they would have corrected is withdrawn.
     """
-    run_and_confirm(config, DropFailedDeliveries(ids=ids), json)
+    request = DropFailedDeliveries(ids=ids)
+    ask_in_terminal(config, request, json)
+    run_and_confirm(config, request, json)

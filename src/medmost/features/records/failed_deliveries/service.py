@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from typing import Final
+
 from msgspec import UNSET
 
 from medmost.app import App
@@ -21,12 +23,18 @@ from medmost.features.records.failed_deliveries.schemas import (
     RetryFailedDeliveries,
 )
 from medmost.features.records.pairs.error_texts import failure_text
+from medmost.operations.effects import Damage, Effect, Loss, total_damage
 from medmost.store.records import deliveries, pairs
 from medmost.store.transaction import Transaction
 from medmost.sync.commit import finish
 from medmost.sync.identity import releases
 from medmost.sync.pairs.unit_of_work import UnitOfWork
+from medmost.sync.pairs.working_set import WorkingSet
 from medmost.translation import gettext as _
+
+UNSENT: Final = Loss(
+    "unsent", _("The discarded values are not sent until the record changes or is checked again.")
+)
 
 
 async def list_failed_deliveries(app: App, request: ListFailedDeliveries) -> list[FailedDelivery]:
@@ -80,30 +88,69 @@ async def count_failed_deliveries(app: App, request: CountFailedDeliveries) -> i
 
 async def retry_failed_deliveries(app: App, request: RetryFailedDeliveries) -> dict[str, list[str]]:
     """Make the specified failed deliveries due again and start delivery."""
-    await app.database.write(lambda tx: retry_or_drop(tx, app, request.ids, request.actor, drop=False))
+    await app.database.write(lambda tx: retry(tx, app, request))
     await deliver(app)
     return {"retried": request.ids}
 
 
 async def drop_failed_deliveries(app: App, request: DropFailedDeliveries) -> dict[str, list[str]]:
-    """Drop the specified failed deliveries without updating the target system."""
-    await app.database.write(lambda tx: retry_or_drop(tx, app, request.ids, request.actor, drop=True))
+    """Drop the specified failed deliveries. A copy that they would have corrected is withdrawn."""
+    await app.database.write(lambda tx: drop(tx, app, request))
     return {"dropped": request.ids}
 
 
-def retry_or_drop(tx: Transaction, app: App, ids: list[str], actor: str, *, drop: bool) -> None:
-    """Retry or drop failed deliveries in the caller's transaction. All IDs are validated before any write."""
-    work = UnitOfWork(tx, app.context, "dead.drop" if drop else "dead.retry")
-    for row in _load_failed_deliveries(work, ids):
-        if not drop:
-            row.reason = ""
-            work.restart_delivery(row)
-            continue
+def retry(tx: Transaction, app: App, request: RetryFailedDeliveries) -> None:
+    """Retry failed deliveries in the caller's transaction. All IDs are validated before any write."""
+    work = UnitOfWork(tx, app.context, "dead.retry")
+    for row in _load_failed_deliveries(work, request.ids):
+        row.reason = ""
+        work.restart_delivery(row)
+    finish(work, ids=request.ids, actor=request.actor)
+
+
+def drop(tx: Transaction, app: App, request: DropFailedDeliveries, *, may_retract: bool = True) -> None:
+    """Drop failed deliveries in the caller's transaction. All IDs are validated before any write."""
+    work = UnitOfWork(tx, app.context, "dead.drop")
+    rows = _load_failed_deliveries(work, request.ids)
+    effect = _effect_of_dropping(work, rows)
+    request.confirm(effect)
+    if effect.damage and not may_retract:
+        raise Fatal("MM-ACTION-STALE", _("the record has changed in the meantime"))
+    for row in rows:
         releases.abandon_delivery(work, row)
-    finish(work, ids=ids, actor=actor)
+    finish(work, ids=request.ids, actor=request.actor)
 
 
-def _load_failed_deliveries(work: UnitOfWork, ids: list[str]) -> list[deliveries.Delivery]:
+def drop_effect(tx: Transaction, app: App, request: DropFailedDeliveries) -> Effect:
+    work = WorkingSet(tx, app.context)
+    return _effect_of_dropping(work, _load_failed_deliveries(work, request.ids))
+
+
+def damage_by_delivery(tx: Transaction, app: App, ids: list[str]) -> dict[str, tuple[Damage, ...]]:
+    """Return what dropping each of these deliveries would withdraw, omitting those that no longer fail."""
+    work = WorkingSet(tx, app.context)
+    work.load(int(id_.partition(".")[0]) for id_ in ids)
+    failed = {f"{row.pair}.{row.side}": row for row in work.deliveries.values() if row.is_failed}
+    return {id_: _retractions(work, failed[id_]) for id_ in ids if id_ in failed}
+
+
+def _effect_of_dropping(work: WorkingSet, rows: list[deliveries.Delivery]) -> Effect:
+    return Effect(
+        targets=tuple(f"delivery {row.pair}.{row.side} since {row.first_at}" for row in rows),
+        damage=total_damage(part for row in rows for part in _retractions(work, row)),
+        losses=(UNSENT,),
+    )
+
+
+def _retractions(work: WorkingSet, row: deliveries.Delivery) -> tuple[Damage, ...]:
+    """Return the writes that keep a wrong copy from staying on display after its delivery is dropped."""
+    return tuple(
+        Damage("delete" if write.op == "delete" else "overwrite", side.value, row.kind)
+        for side, write in releases.writes_after_abandoning(work, row).items()
+    )
+
+
+def _load_failed_deliveries(work: WorkingSet, ids: list[str]) -> list[deliveries.Delivery]:
     failed_deliveries = []
     work.load([int(pair) for id_ in ids if (pair := str(id_).partition(".")[0]).isdigit()])
     for id_ in ids:

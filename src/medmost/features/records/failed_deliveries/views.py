@@ -8,6 +8,7 @@ from litestar.response import Redirect
 from medmost.auth.roles import WORK
 from medmost.features.daily_work.bulk.schemas import ProposeBulk
 from medmost.features.records.failed_deliveries.schemas import DropFailedDeliveries, RetryFailedDeliveries
+from medmost.web.confirmations import said
 from medmost.web.filters import return_address
 from medmost.web.guards import WebRequest
 from medmost.web.params import Ports
@@ -21,9 +22,12 @@ async def failed_delivery_action(request: WebRequest, ports: Ports) -> Redirect:
     drop = form.get("act") == "drop"
     # Dropping several records is permanent, so it needs approval by a second user.
     if drop and len(ids) > 1:
-        bulk = await ports.run(ProposeBulk(act="dead.drop", ids=list(ids)))
-        return Redirect(f"/bulk/{bulk.id}", status_code=303)
+        proposal = ProposeBulk(act="dead.drop", ids=list(ids))
+        bulk = await ports.run(proposal)
+        return Redirect(f"/bulk/{bulk.id}?said={said(proposal, 'bulk_proposed')}", status_code=303)
+    confirmation = "bulk_none"
     if ids:
-        await ports.run((DropFailedDeliveries if drop else RetryFailedDeliveries)(ids))
-    confirmation = ("dropped" if drop else "retried") if ids else "bulk_none"
+        operation = (DropFailedDeliveries if drop else RetryFailedDeliveries)(ids)
+        await ports.run(operation)
+        confirmation = said(operation, "dropped" if drop else "retried")
     return Redirect(return_address(request, "/tasks?cause=dead", said=confirmation), status_code=303)

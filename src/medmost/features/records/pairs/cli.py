@@ -23,7 +23,7 @@ from medmost.features.records.pairs.schemas import (
     ReleasePair,
     ShowPairs,
 )
-from medmost.i18n.choices import HOLD_LABELS, PAIR_STATE_LABELS
+from medmost.i18n.choices import FINDING_LABELS, HOLD_LABELS, PAIR_STATE_LABELS
 from medmost.operations.base import LocalizedText
 from medmost.terminal.execute import fetch, finish, perform, run_and_confirm, run_and_print
 from medmost.terminal.formatting import at, table, translate
@@ -52,7 +52,7 @@ def pairs_table(rows: list[PairSummary]) -> Table:
     pair_table = table("ID", translate("Data type"), translate("Record"), translate("State"))
     for row in rows:
         fields = ", ".join(problem.title[lang()] for problem in row.problems)
-        state = PAIR_STATE_LABELS[lang()].get(row.withheld_for or row.state, row.state)
+        state = PAIR_STATE_LABELS[lang()].get(row.shown_state, row.state)
         fields = fields or HOLD_LABELS[lang()].get(row.hold or "", "") or row.refused or _omitted(row)
         pair_table.add_row(
             format_pair_id(row.pair),
@@ -141,8 +141,8 @@ def print_pair(cards: list[Card]) -> None:
 
 
 def _state(card: Card) -> str:
-    state = PAIR_STATE_LABELS[lang()].get(card.withheld_for or card.state, card.state)
-    reason = card.explanation.get(lang())
+    state = PAIR_STATE_LABELS[lang()].get(card.shown_state, card.state)
+    reason = ", ".join(FINDING_LABELS[lang()][what] for what in card.findings) or card.explanation.get(lang())
     # `no_consent` is also the state of the records of a suspended link.
     if reason and (card.state == PairState.NO_CONSENT or card.withheld_for):
         return reason

@@ -59,11 +59,17 @@ class InvalidField(Struct, kw_only=True):
     value: Any = UNSET
 
 
+def _shown_state(state: str, findings: list[str]) -> str:
+    """Return the state to display. A record with a finding is not in sync, whatever is stored about it."""
+    return "finding" if findings and state in ("level", "closed") else state
+
+
 @schema_name("Line")
 class PairSummary(Struct, kw_only=True):
     """A list entry for a pair. The key is masked.
 
-    In the state `withheld`, `withheld_for` is `restricted`, `recalled` or `not_connected`.
+    In the state `withheld`, `withheld_for` is `restricted`, `recalled` or `not_connected`. In the state
+    `refused`, it is `discarded` if an operator has discarded the delivery.
     """
 
     pair: int
@@ -78,6 +84,11 @@ class PairSummary(Struct, kw_only=True):
     kind_title: LocalizedText
     gaps: list[InvalidField] = []
     withheld_for: str | None = None
+    findings: list[str] = []  # the types of the open findings of audits
+
+    @property
+    def shown_state(self) -> str:
+        return _shown_state(self.withheld_for or self.state, self.findings)
 
 
 class UnreadRecord(Struct, kw_only=True):
@@ -277,6 +288,7 @@ class PairCard(Struct, kw_only=True):
     gaps: list[InvalidField] = []
     waiting_records: int = 0  # the number of records that cannot be sent before this one
     explanation: LocalizedText = {}  # the reason on the patient's page; only the command adds it
+    findings: list[str] = []  # as in a list entry
 
 
 class InsuranceCheck(Struct):
@@ -310,6 +322,10 @@ class Card(PairCard, kw_only=True):
     remd_numbers: list[str] = []  # of the registered versions, oldest first
     withheld_for: str | None = None  # as in a list entry
     unsynchronized: list[str] = []  # the fields that only one system has
+
+    @property
+    def shown_state(self) -> str:
+        return _shown_state(self.withheld_for or self.state, self.findings)
 
 
 @operation("pairs.show", Right.RECORDS)

@@ -12,7 +12,7 @@ from medmost.domain.states import PairState
 from medmost.domain.values import parse
 from medmost.domain.values.pair_ids import parse_pair_id
 from medmost.features.common.service import masked_key
-from medmost.features.federal.documents.remd.outcomes import registered_versions
+from medmost.features.federal.documents.remd.outcomes import registry_numbers
 from medmost.features.records.pairs.schemas import MANUAL_REVIEW_STATES
 from medmost.store.channels import documents
 from medmost.store.records import links, pairs, patients, refs
@@ -82,7 +82,7 @@ def _find_by_remd_number(tx: Transaction, app: App, number: str) -> list[int]:
     return [
         id_
         for id_, row in pairs.by_ids(tx, context.cipher, ids).items()
-        if any(document.contents.emdr_id == number for document in registered_versions(tx, context, row))
+        if number in registry_numbers(tx, context, row)
     ]
 
 

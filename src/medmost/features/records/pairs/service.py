@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from collections.abc import Sequence
 from typing import Any
 
 import orjson
@@ -26,7 +27,7 @@ from medmost.features.common.service import (
     parse_record_key,
     resolve_kinds,
 )
-from medmost.features.federal.documents.remd.outcomes import registered_versions
+from medmost.features.federal.documents.remd.outcomes import registry_numbers
 from medmost.features.records.pairs import suspended
 from medmost.features.records.pairs.error_texts import declined_text, failure_text, rejection_text
 from medmost.features.records.pairs.schemas import (
@@ -54,7 +55,7 @@ from medmost.mapping.invalid_values import wire_value
 from medmost.operations.viewer import disclose
 from medmost.store.channels import policy_checks
 from medmost.store.history import journal
-from medmost.store.records import causes, deliveries, gaps, outdated_copies, pairs
+from medmost.store.records import audit_findings, causes, deliveries, gaps, outdated_copies, pairs
 from medmost.store.records.conflicts import get_open
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
@@ -101,12 +102,22 @@ async def list_pairs(app: App, request: ListPairs) -> list[PairSummary]:
             else suspended.withheld_ids(tx, app, kinds, record_filter, after=after, limit=limit)
         )
         rows = pairs.by_ids(tx, app.context.cipher, sorted({*ids, *withheld})[:limit])
-        lines = [pair_line(app, rows[id_], request.values) for id_ in sorted(rows)]  # the last is the cursor
+        ordered = [rows[id_] for id_ in sorted(rows)]  # the last is the cursor
+        lines = pair_lines(tx, app, ordered, request.values)
         return [
             structs.replace(line, hold=suspended.REASON) if line.pair in withheld else line for line in lines
         ]
 
     return await app.database.read(read)
+
+
+def pair_lines(tx: Transaction, app: App, rows: Sequence[PairRow], values: bool = False) -> list[PairSummary]:
+    """Build the list entries for pairs, with the findings of audits."""
+    found = audit_findings.of_pairs(tx, [row.pair.id for row in rows])
+    lines = [pair_line(app, row, values) for row in rows]
+    for line in lines:
+        line.findings = [finding.what for finding in found.get(line.pair, ())]
+    return lines
 
 
 def pair_line(app: App, row: PairRow, values: bool = False) -> PairSummary:
@@ -133,6 +144,8 @@ def pair_line(app: App, row: PairRow, values: bool = False) -> PairSummary:
 
 
 def _withheld_for(row: PairRow) -> str | None:
+    if row.state == PairState.REFUSED and Reason.DISCARDED in review_reasons(row.pair):
+        return Reason.DISCARDED.value
     if row.state != PairState.WITHHELD:
         return None
     reasons = reasons_of(row.pair)
@@ -170,7 +183,7 @@ async def find_pairs(app: App, request: FindPairs) -> list[PairSummary]:
 
     def read(tx: Transaction) -> list[PairSummary]:
         ids = find_pair_ids(tx, app, request.policy_number)
-        return [pair_line(app, row) for row in pairs.by_ids(tx, app.context.cipher, ids).values()]
+        return pair_lines(tx, app, list(pairs.by_ids(tx, app.context.cipher, ids).values()))
 
     return await app.database.read(read)
 
@@ -214,7 +227,6 @@ def _build_card(tx: Transaction, app: App, row: PairRow, include_values: bool) -
     card_fields = _card_fields(tx, app, row, include_values)
     fields = [field.name for field in app.context.kind(kind_name).fields]
     conflicts = [get_open(tx, app.context.cipher, row.pair.id, field) for field in card_fields["conflicts"]]
-    registered = registered_versions(tx, app.context, row)
     return Card(
         **card_fields,
         kind_title=kind_title(app, kind_name),
@@ -228,7 +240,7 @@ def _build_card(tx: Transaction, app: App, row: PairRow, include_values: bool) -
         display=visibility_of(WorkingSet(tx, app.context), row).display
         if app.context.kind(kind_name).personal
         else "",
-        remd_numbers=[item.contents.emdr_id for item in registered if item.contents.emdr_id],
+        remd_numbers=registry_numbers(tx, app.context, row),
         reasons=list(review_reasons(row.pair)),
         withheld_for=_withheld_for(row),
         unsynchronized=[field.name for field in app.context.kind(kind_name).fields if field.only],
@@ -270,6 +282,7 @@ def _card_fields(tx: Transaction, app: App, row: PairRow, include_values: bool) 
         "would_do": {side.value: (plan.op, sorted(plan.fields)) for side, plan in merged.writes.items()},
         "gaps": _gaps(app, row.pair, include_values),
         "waiting_records": deliveries.count_waiting_for(tx, f"{PARENT_REASON_PREFIX}{row.pair.id}"),
+        "findings": [item.what for item in audit_findings.of_pairs(tx, [row.pair.id]).get(row.pair.id, ())],
         "conflicts": sorted(merged.conflicts),
         "deliveries": [
             _delivery(delivery, row.pair, include_values)

@@ -9,7 +9,8 @@ from medmost.auth.roles import RECORDS, VALUES, WORK, Right
 from medmost.domain.reasons import RULES, Reason
 from medmost.features.citizens.citizen.schemas import MAX_TEXT_LENGTH, FileReport, ListRecordReports
 from medmost.features.citizens.links.schemas import FollowLink
-from medmost.features.common.views import fingerprint_of, record_names
+from medmost.features.common.views import findings_context, fingerprint_of, record_names
+from medmost.features.reconciliation.audit.schemas import ListFindings
 from medmost.features.records.conflicts.views import field_comparisons
 from medmost.features.records.pairs.choices import (
     ATTRIBUTE_LABELS,
@@ -62,6 +63,7 @@ async def card(request: WebRequest, ports: Ports, pair: Id) -> Response[str]:
         delivery_state_labels=DELIVERY_STATE_LABELS,
         display_labels=DISPLAY_LABELS,
         sent_by_labels=SENT_BY_LABELS,
+        **await findings_context(request, ports, ListFindings(pair=pair), {"pair": pair}),
     )
 
 
@@ -77,6 +79,7 @@ async def identity(request: WebRequest, ports: Ports, pair: Id) -> Response[str]
     return render_screen(
         request,
         "identity.html",
+        follow_effect=await ports.effect(FollowLink(pair, True)),  # first, so it is never newer than the page
         card=await ports.run(ShowCard(pair, True)),
         review=await ports.run(ShowIdentity(pair)),
         attribute_labels=ATTRIBUTE_LABELS,

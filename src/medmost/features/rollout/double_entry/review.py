@@ -20,7 +20,7 @@ from medmost.store.controls.comparisons import ASKED, VOID, ComparedValues, Entr
 from medmost.store.history import journal
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
-from medmost.sync.double_entry.expected_write import compare_entry
+from medmost.sync.double_entry.expected_write import compare_entry, is_undone
 from medmost.sync.pairs.authorization import Access, authorize
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.replan import identifying_fields
@@ -60,23 +60,11 @@ def record_verdict(
         Fatal: MM-ENTRY-NONE if the comparison does not exist, is hidden from this clerk or has no
             differences. MM-ENTRY-VERDICT if the verdict is invalid.
     """
-    comparison = comparisons.by_id(tx, id_)
-    valid_verdicts = (
-        (*VERDICTS, RIGHT) if comparison is not None and _is_shadow(comparison) else tuple(VERDICTS)
-    )
-    reviewable = (*VERDICTS, *OPEN_VERDICTS)
-    hidden = comparison is not None and not (
-        organization in ("", comparison.organization) and may_judge(WorkingSet(tx, context), comparison)
-    )
-    if comparison is None or hidden or not (comparison.verdict in reviewable or _is_shadow(comparison)):
-        raise Fatal("MM-ENTRY-NONE", _("comparison {id} is not among the differences").format(id=id_))
-    if verdict not in valid_verdicts:
-        allowed = ", ".join(valid_verdicts)
-        raise Fatal("MM-ENTRY-VERDICT", _("invalid verdict; allowed: {allowed}").format(allowed=allowed))
+    comparison = reviewable_comparison(tx, context, id_, verdict, organization)
     now = context.clock.now()
     updated = replace(
         comparison,
-        verdict=ComparisonVerdict.EQUAL.value if verdict == RIGHT else verdict,
+        verdict=stored_verdict(verdict),
         closed_at=comparison.closed_at or now,
         differing=() if verdict == RIGHT else comparison.differing or comparison.fields,
         judged_at=now,
@@ -90,6 +78,30 @@ def record_verdict(
     entry = {"act": "double-entry.judge", "comparison": id_, "verdict": verdict, "actor": actor}
     journal.append(tx, context.writer, now, entry, [comparison.pair])
     return updated
+
+
+def reviewable_comparison(
+    tx: Transaction, context: Context, id_: int, verdict: str, organization: str
+) -> EntryComparison:
+    """Return a comparison that can get this verdict. Raise the same errors as `record_verdict`."""
+    comparison = comparisons.by_id(tx, id_)
+    valid_verdicts = (
+        (*VERDICTS, RIGHT) if comparison is not None and _is_shadow(comparison) else tuple(VERDICTS)
+    )
+    reviewable = (*VERDICTS, *OPEN_VERDICTS)
+    hidden = comparison is not None and not (
+        organization in ("", comparison.organization) and may_judge(WorkingSet(tx, context), comparison)
+    )
+    if comparison is None or hidden or not (comparison.verdict in reviewable or _is_shadow(comparison)):
+        raise Fatal("MM-ENTRY-NONE", _("comparison {id} is not among the differences").format(id=id_))
+    if verdict not in valid_verdicts:
+        allowed = ", ".join(valid_verdicts)
+        raise Fatal("MM-ENTRY-VERDICT", _("invalid verdict; allowed: {allowed}").format(allowed=allowed))
+    return comparison
+
+
+def stored_verdict(verdict: str) -> str:
+    return ComparisonVerdict.EQUAL.value if verdict == RIGHT else verdict
 
 
 def _is_shadow(comparison: EntryComparison) -> bool:
@@ -169,7 +181,8 @@ def corrections(
 ) -> tuple[list[Correction], int | None]:
     """Return the entries that users must still correct, and the cursor for the next page.
 
-    Records that now match are omitted. The cursor is a comparison ID, or None on the last page.
+    Records that now match, or whose entry was undone, are omitted. The cursor is a comparison ID, or None
+    on the last page.
     """
     page = comparisons.page(
         tx, USER_ERRORS, kinds, organization=organization, unmended=True, after=after, limit=limit
@@ -180,9 +193,10 @@ def corrections(
     for comparison in page:
         if _has_lost_patient(work, comparison, rows.get(comparison.pair)):
             continue
-        result = (
-            compare_entry(context, rows[comparison.pair], comparison) if comparison.pair in rows else None
-        )
+        row = rows.get(comparison.pair)
+        if row is not None and is_undone(context, row, comparison):
+            continue
+        result = compare_entry(context, row, comparison) if row is not None else None
         if result is None or result.differing:
             pending.append(
                 Correction(**_common_fields(tx, context, comparison), correct_at=comparison.verdict)

@@ -8,6 +8,7 @@ from pathlib import Path
 
 from medmost.app import App
 from medmost.domain.errors import Fatal
+from medmost.domain.rollout.criteria import ComparisonVerdict
 from medmost.domain.values import parse
 from medmost.domain.values.moscow_time import MOSCOW
 from medmost.features.common.service import coded_value_labels, field_title, resolve_kinds
@@ -30,7 +31,8 @@ from medmost.features.rollout.double_entry.schemas import (
     ShowNeeded,
 )
 from medmost.features.rollout.double_entry.scope import needed
-from medmost.store.controls import comparisons
+from medmost.operations.effects import Effect, Loss
+from medmost.store.controls import comparisons, stages
 from medmost.store.transaction import Transaction
 from medmost.translation import gettext as _
 
@@ -73,10 +75,30 @@ async def show_entry(app: App, request: ShowEntry) -> Entry:
     return await app.database.read(read)
 
 
+def judge_entries_effect(tx: Transaction, app: App, request: JudgeEntries) -> Effect:
+    """Return the verdicts that change. An error by medmost can end a rollout."""
+    targets = []
+    losses = {}
+    for id_ in request.ids:
+        old = review.reviewable_comparison(tx, app.context, id_, request.verdict, request.organization)
+        if old.verdict == review.stored_verdict(request.verdict) and old.judged_by and not request.reason:
+            continue
+        targets.append(f"comparison {id_} in {old.differing}: {old.verdict} -> {request.verdict}")
+        if request.verdict == ComparisonVerdict.MEDMOST and stages.stages(tx)[old.kind].stage.share:
+            warning = _(
+                "An error by medmost can stop the sending of this data type and return it to its trial. "
+                "Changing the verdict later does not undo that."
+            )
+            losses[old.kind] = Loss(f"rollout {old.kind}", warning)
+    return Effect(tuple(targets), losses=tuple(losses.values()))
+
+
 async def judge_entries(app: App, request: JudgeEntries) -> Judged:
     """Record a verdict on several comparisons atomically. See `review.record_verdict` for the errors."""
 
     def write(tx: Transaction) -> None:
+        if not request.confirm(judge_entries_effect(tx, app, request)):
+            return
         for id_ in request.ids:
             if (comparison := comparisons.by_id(tx, id_)) is not None:
                 check_not_assigned_to_other(tx, app, comparison.pair, request)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from typing import Any, Final
 
 from litestar import Response, get, post
@@ -26,6 +27,7 @@ from medmost.features.rollout.double_entry.value_rows import value_rows
 from medmost.i18n.formatting import compared, record_label
 from medmost.i18n.labels import Choices, Label
 from medmost.i18n.names import Lang
+from medmost.web.confirmations import said
 from medmost.web.filters import list_query
 from medmost.web.guards import WebRequest, page_language
 from medmost.web.params import LIST_PAGE_SIZE, After, Id, Ports, current_user, is_htmx_request
@@ -38,6 +40,17 @@ DAYS: Final = 30
 PENDING_LABELS: Final = Choices(
     {"book": Label("Enter in EMIAS"), "move": Label("Move in EMIAS"), "cancel": Label("Cancel in EMIAS")}
 )
+
+
+REVIEWED_LABELS: Final = Choices(
+    {
+        "medmost": Label("medmost errors"),
+        "gosuslugi": Label("Staff errors in Gosuslugi"),
+        "emias": Label("Staff errors in EMIAS"),
+        "both-fine": Label("Acceptable differences"),
+    }
+)
+"""The lists of reviewed comparisons, by verdict."""
 
 
 def entries_query(request: WebRequest) -> dict[str, Any]:
@@ -69,6 +82,8 @@ async def entries(request: WebRequest, ports: Ports, pending_after: After = None
         record_label=record_label,
         own_clinic=await _own_clinic(request, ports),
         listing=page,
+        verdict_counts=sum(map(Counter, page.counts.values()), Counter[str]()),
+        reviewed_labels=REVIEWED_LABELS,
         entries=rows,
         filters=query,
         kinds=await kinds_of(ports),
@@ -122,7 +137,14 @@ async def _clinics(request: WebRequest, ports: ConsolePorts) -> list[Clinic]:
 async def _entry_context(request: WebRequest, ports: ConsolePorts, id_: int) -> dict[str, Any]:
     user = current_user(request)
     entry = await ports.run(ShowEntry(id_, user.may(Right.JUDGE), user.organization))
-    return {**to_builtins(entry), "field_rows": _side_by_side(entry, page_language(request))}
+    effects = await ports.effects(
+        [JudgeEntries([id_], name, "", user.organization) for name in entry.answers]
+    )
+    return {
+        **to_builtins(entry),
+        "field_rows": _side_by_side(entry, page_language(request)),
+        "effects": dict(zip(entry.answers, effects, strict=True)),
+    }
 
 
 def _side_by_side(entry: Entry, lang: Lang) -> list[tuple[str, Any, Any]]:
@@ -143,14 +165,15 @@ async def judge(request: WebRequest, ports: Ports, id_: Id) -> Response[str] | R
     failure = None
     verdict = str(form.get("verdict", ""))
     reason = str(form.get("reason", ""))
+    operation = JudgeEntries([id_], verdict, reason, user.organization)
     try:
-        await ports.run(JudgeEntries([id_], verdict, reason, user.organization))
+        await ports.run(operation)
     except MedmostError as error:
         if not is_htmx_request(request):
             raise
         failure = error
     if not is_htmx_request(request):
-        return Redirect("/entries", status_code=303)
+        return Redirect(f"/entries?said={said(operation, 'judged')}", status_code=303)
     row = await _entry_context(request, ports, id_)
     return render_screen(
         request,

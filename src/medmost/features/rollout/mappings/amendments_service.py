@@ -6,29 +6,37 @@ records are mapped again.
 
 from __future__ import annotations
 
-from typing import Literal
+from typing import Final, Literal
 
 from msgspec import structs
 
 from medmost.app import App
 from medmost.domain.errors import Fatal
 from medmost.domain.record import Side
-from medmost.features.common.service import append_journal_entry, deliver, resolve_kinds
+from medmost.features.common.service import append_journal_entry, deliver, field_title, resolve_kinds
 from medmost.features.rollout.mappings.drift_service import end_drift
 from medmost.features.rollout.mappings.schemas import (
     AmendMapping,
     Applied,
-    ApplyMappings,
     EndDrift,
     RejectMapping,
 )
+from medmost.i18n.names import system_label
 from medmost.mapping.amendments import Amendment, amended
 from medmost.mapping.compiler import KindMapping
+from medmost.operations.effects import Effect, Loss
 from medmost.store.controls import drift
 from medmost.store.transaction import Transaction
 from medmost.sync.remapping.mapping_amendments import amendments, store_amendments
 from medmost.sync.remapping.mapping_versions import check_mapping_versions
+from medmost.translation import Message, join
 from medmost.translation import gettext as _
+
+_DESCRIPTIONS: Final = {
+    "code": _("{field} in {system}: the code “{value}” means “{means}”"),
+    "place": _("{field} in {system}: the new name is “{value}”"),
+    "format": _("{field} in {system}: the new format is “{value}”"),
+}
 
 
 async def amend_mapping(app: App, request: AmendMapping) -> Applied:
@@ -37,22 +45,12 @@ async def amend_mapping(app: App, request: AmendMapping) -> Applied:
     Raises:
         Fatal: MM-CLI-KIND if the kind is unknown, or MM-MAP-AMEND if the change is invalid.
     """
-    (kind,) = resolve_kinds(app, request.kind)
-    what: Literal["code", "place", "format"] = "format" if request.format else "place"
-    amendment = Amendment(
-        what="code" if request.means else what,
-        kind=kind,
-        field=request.field,
-        side=Side(request.side),
-        value=request.value,
-        means=request.means,
-        after=request.after,
-        by=request.actor,
-        at=app.context.clock.now(),
-    )
-    amended(app.context.mappings[kind], [amendment])
+    amendment = _requested_amendment(app, request)
+    kind = amendment.kind
 
     def write(tx: Transaction) -> None:
+        if not request.confirm(amend_effect(tx, app, request)):
+            return
         others = [other for other in amendments(tx) if other.holds or about(other) != about(amendment)]
         store_amendments(tx, [*others, amendment])
         entry = {
@@ -67,6 +65,69 @@ async def amend_mapping(app: App, request: AmendMapping) -> Applied:
 
     await app.database.write(write)
     return Applied([])
+
+
+def _requested_amendment(app: App, request: AmendMapping) -> Amendment:
+    (kind,) = resolve_kinds(app, request.kind)
+    what: Literal["code", "place", "format"] = "format" if request.format else "place"
+    amendment = Amendment(
+        what="code" if request.means else what,
+        kind=kind,
+        field=request.field,
+        side=Side(request.side),
+        value=request.value,
+        means=request.means,
+        after=request.after,
+        by=request.actor,
+        at=app.context.clock.now(),
+    )
+    amended(app.context.mappings[kind], [amendment])
+    return amendment
+
+
+def amend_effect(tx: Transaction, app: App, request: AmendMapping) -> Effect:
+    """Return the effect of a proposal. It is empty if the same change is already pending or in effect."""
+    amendment = _requested_amendment(app, request)
+    earlier = [other for other in amendments(tx) if about(other) == about(amendment)]
+    if earlier and _content(earlier[-1]) == _content(amendment):
+        return Effect()
+    replaces = _("Replaces the proposal of {user}: {change}.")
+    return Effect(
+        targets=(f"propose {_content(amendment)}",),
+        losses=tuple(
+            Loss(
+                amendment_version(other),
+                replaces.format(user=other.by, change=describe_amendment(app, other)),
+            )
+            for other in earlier
+            if not other.holds
+        ),
+        summary=_("Proposes a mapping change: {change}.").format(change=describe_amendment(app, amendment)),
+    )
+
+
+def _content(amendment: Amendment) -> tuple[str, ...]:
+    return (*about(amendment), amendment.value, amendment.means, amendment.after)
+
+
+def amendment_version(amendment: Amendment) -> str:
+    return f"{_content(amendment)} by {amendment.by} at {amendment.at}"
+
+
+def describe_amendment(app: App, amendment: Amendment) -> Message:
+    text = _DESCRIPTIONS[amendment.what].format(
+        field=Message.from_dict(field_title(app, amendment.kind, amendment.field)),
+        system=system_label(amendment.side),
+        value=amendment.value,
+        means=amendment.means,
+    )
+    return (
+        _("{change}, after “{after}”").format(change=text, after=amendment.after) if amendment.after else text
+    )
+
+
+def pending_amendments(tx: Transaction, kind: str) -> list[Amendment]:
+    return [change for change in amendments(tx) if change.kind == kind and not change.holds]
 
 
 def about(amendment: Amendment) -> tuple[str, ...]:
@@ -121,43 +182,46 @@ def proposed_mappings(tx: Transaction, app: App) -> dict[str, KindMapping]:
     }
 
 
-async def accept_changes(app: App, kinds: list[str], request: ApplyMappings) -> list[str]:
-    """Activate the pending amendments for these kinds, and return the kinds that had any.
+def accept_changes(tx: Transaction, kinds: list[str], actor: str) -> list[Amendment]:
+    """Mark the pending amendments of these kinds as approved, and return them."""
+    changes = amendments(tx)
+    proposed = [change for change in changes if change.kind in kinds and not change.holds]
+    approved = [structs.replace(change, approved_by=actor) for change in proposed]
+    store_amendments(tx, [*(change for change in changes if change not in proposed), *approved])
+    return approved
 
-    The caller must then approve the resulting mappings. No records of those kinds are sent until it does.
 
-    Raises:
-        Fatal: MM-MAP-SAME if the approving user proposed one of the amendments.
-    """
-
-    def accept(tx: Transaction) -> list[Amendment]:
-        changes = amendments(tx)
-        proposed = [change for change in changes if change.kind in kinds and not change.holds]
-        if not request.from_cli and any(change.by == request.actor for change in proposed):
-            raise Fatal("MM-MAP-SAME", _("you proposed this change, so another user must approve it"))
-        approved = [structs.replace(change, approved_by=request.actor) for change in proposed]
-        store_amendments(tx, [*(change for change in changes if change not in proposed), *approved])
-        return approved
-
-    approved = await app.database.write(accept)
+async def activate_changes(app: App, approved: list[Amendment]) -> None:
+    """Apply accepted amendments. Their kinds send nothing until the caller approves the mappings."""
     if approved:
         await _reload_and_remap(app)
     for change in approved:
         if change.what == "code":
             await _end_findings(app, change)
-    return list(dict.fromkeys(change.kind for change in approved))
+
+
+def reject_effect(tx: Transaction, app: App, request: RejectMapping) -> Effect:
+    """Return the effect of a rejection. Raise Fatal (MM-MAP-NONE) if the kind has no pending amendments."""
+    (kind,) = resolve_kinds(app, request.kind)
+    pending = pending_amendments(tx, kind)
+    if not pending:
+        raise Fatal(
+            "MM-MAP-NONE", _("there is no proposal to reject; revert a change to a file in that file")
+        )
+    described = join("; ", (describe_amendment(app, change) for change in pending))
+    return Effect(
+        targets=tuple(f"reject {amendment_version(change)}" for change in pending),
+        summary=_("Rejects these changes: {changes}.").format(changes=described),
+    )
 
 
 async def reject_mapping(app: App, request: RejectMapping) -> Applied:
-    """Discard a kind's pending amendments. Raise Fatal (MM-MAP-NONE) if there are none."""
+    """Discard a kind's pending amendments. Raise the same errors as `reject_effect`."""
     (kind,) = resolve_kinds(app, request.kind)
 
     def write(tx: Transaction) -> None:
-        changes = amendments(tx)
-        remaining = [change for change in changes if change.kind != kind or change.holds]
-        if len(remaining) == len(changes):
-            raise Fatal("MM-MAP-NONE", _("there is nothing to reject: the change was made in a file"))
-        store_amendments(tx, remaining)
+        request.confirm(reject_effect(tx, app, request))
+        store_amendments(tx, [change for change in amendments(tx) if change.kind != kind or change.holds])
         append_journal_entry(tx, app, {"act": "mapping.reject", "kind": kind, "actor": request.actor})
 
     await app.database.write(write)

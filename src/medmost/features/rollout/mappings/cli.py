@@ -22,8 +22,8 @@ from medmost.features.rollout.mappings.schemas import (
 )
 from medmost.files.access import inherit_owner, make_directory
 from medmost.terminal.config import config_folder
-from medmost.terminal.execute import finish, perform, run_and_confirm, run_and_print
-from medmost.terminal.options import AlwaysJson, Config, Json, KindArgument
+from medmost.terminal.execute import ask_in_terminal, finish, perform, run_and_confirm, run_and_print
+from medmost.terminal.options import AlwaysJson, Config, Json, KindArgument, Proposals
 from medmost.terminal.output import as_json, lang, localized, out, print_error, print_localized
 from medmost.terminal.responses import typed
 from medmost.translation import gettext as _
@@ -283,11 +283,14 @@ def diff(
 @app.command("apply")
 def apply(
     kind: Annotated[str | None, typer.Argument(help="data type (default: all)")] = None,
+    proposals: Proposals = None,
     config: Config = None,
     json: Json = False,
 ) -> None:
     """Approve the changed mapping of one or all data types, and send the held changes."""
-    run_and_confirm(config, ApplyMappings(kind=kind), json)
+    request = ApplyMappings(kind=kind, seen=" ".join(proposals) if proposals else None)
+    ask_in_terminal(config, request, json, always=True)
+    run_and_confirm(config, request, json)
 
 
 @app.command("crosswalk")
@@ -350,7 +353,9 @@ def drift(
     from medmost.features.rollout.mappings.diff_cli import show_drift
 
     if end:
-        run_and_confirm(config, EndDrift(ids=end), json)
+        request = EndDrift(ids=end)
+        ask_in_terminal(config, request, json)
+        run_and_confirm(config, request, json)
     code, result = perform(config, ShowDrift())
     if patch is not None:
         result["written"] = _write_patches(patch, result["patches"])

@@ -51,6 +51,8 @@ def show_difference(found: list[KindDifference]) -> None:
         labels = descriptions.outcomes
         for change, number in difference.outcomes.items():
             out.print(f"  {number:>8}  {labels[change]}")
+        if difference.proposal_id:
+            out.print(f"  {localized(_('Proposal ID: {id}').format(id=difference.proposal_id))}")
         for example in difference.examples:
             outcomes = "; ".join(outcome(each) for each in example.outcomes)
             record = f"{format_pair_id(example.pair)} {example.key}"

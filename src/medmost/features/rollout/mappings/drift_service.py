@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+
 import msgspec
 
 from medmost.app import App
@@ -20,13 +22,17 @@ from medmost.features.rollout.mappings.schemas import (
     ShowCrosswalk,
     ShowDrift,
 )
+from medmost.i18n.names import system_label
 from medmost.mapping.drift.classify import SchemaChange
 from medmost.mapping.language import KindRule, RowField
+from medmost.mapping.restrictions import label_fields
+from medmost.operations.effects import Effect, Loss
 from medmost.store.controls import drift, hold_scopes
 from medmost.store.transaction import Transaction
 from medmost.sync.commit import finish
 from medmost.sync.drift.held_fields import release_fields
 from medmost.sync.pairs.unit_of_work import UnitOfWork
+from medmost.translation import Message
 from medmost.translation import gettext as _
 
 
@@ -122,6 +128,44 @@ def _finding(row: drift.DriftRow) -> SchemaChange:
     )
 
 
+def _open_findings(tx: Transaction, ids: list[int]) -> list[drift.DriftRow]:
+    found = [finding for finding in drift.active(tx) if finding.id in ids]
+    for id_ in ids:
+        if id_ not in {finding.id for finding in found}:
+            raise Fatal(
+                "MM-CLI-DRIFT", _("finding {id} does not exist: see medmost mapping drift").format(id=id_)
+            )
+    return found
+
+
+def end_drift_effect(tx: Transaction, app: App, request: EndDrift) -> Effect:
+    """Return the effect of closing findings. Raise the same errors as `end_drift`."""
+    found = _open_findings(tx, request.ids)
+    return Effect(
+        targets=tuple(f"end finding {finding.id}" for finding in found),
+        losses=tuple(
+            loss for finding in found if finding.risk == "breaking" for loss in _ended_hold(app, finding)
+        ),
+    )
+
+
+def _ended_hold(app: App, finding: drift.DriftRow) -> Iterator[Loss]:
+    side = Side(finding.system)
+    text = _("Ends the hold on “{field}”. Its values in {system}, even empty ones, replace those in {other}.")
+    title = Message.from_dict(field_title(app, finding.kind, finding.field))
+    yield Loss(
+        f"hold {finding.id}",
+        text.format(field=title, system=system_label(side), other=system_label(side.other)),
+    )
+    mapping = app.context.mappings.get(finding.kind)
+    if side is Side.EMIAS and mapping is not None and label_fields(mapping.rule):
+        text = _(
+            "Releasing a confidentiality label or a service code publishes the records that lost it and the "
+            "new records that wait for it."
+        )
+        yield Loss(f"label {finding.id}", text)
+
+
 async def end_drift(app: App, request: EndDrift) -> dict[str, list[int]]:
     """Close these findings and resume synchronizing their fields.
 
@@ -132,12 +176,8 @@ async def end_drift(app: App, request: EndDrift) -> dict[str, list[int]]:
     actor = request.actor
 
     def close(tx: Transaction) -> None:
-        found = [finding for finding in drift.active(tx) if finding.id in ids]
-        for id_ in ids:
-            if id_ not in {finding.id for finding in found}:
-                raise Fatal(
-                    "MM-CLI-DRIFT", _("finding {id} does not exist: see medmost mapping drift").format(id=id_)
-                )
+        request.confirm(end_drift_effect(tx, app, request))
+        found = _open_findings(tx, ids)
         work = UnitOfWork(tx, app.context, "drift.end")
         release_fields(work, found, actor)
         finish(work, actor=actor)

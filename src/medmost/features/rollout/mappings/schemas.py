@@ -72,7 +72,8 @@ class KindDifference(Struct, kw_only=True):
 
     `was` and `now` are the hashes of the versions, or empty if a version has no such kind. `outcomes` counts
     the stored pairs by effect. `words` contains the descriptions by language. `proposed` is true if the
-    change was proposed in the console and is not in the file.
+    change was proposed in the console and is not in the file. `proposal_id` identifies all pending changes
+    of the kind.
     """
 
     kind: str
@@ -85,6 +86,7 @@ class KindDifference(Struct, kw_only=True):
     examples: list[ChangedRecord] = []
     words: dict[str, DifferenceDescriptions] | UnsetType = UNSET
     proposed: bool | UnsetType = UNSET
+    proposal_id: str | UnsetType = UNSET
 
 
 @operation("mapping.diff", Right.STATE)
@@ -108,7 +110,8 @@ class Applied(Struct):
 class ApplyMappings(WriteOperation[Applied]):
     """Approve mapping changes
 
-    Without `kind`, all pending changes are approved.
+    Without `kind`, all pending changes are approved. If `seen` is given, it must list the ID of each
+    proposal, separated by spaces.
     """
 
     kind: Short | None = None

@@ -13,8 +13,15 @@ from medmost.domain.errors import Fatal
 from medmost.domain.kinds import Kind
 from medmost.domain.record import Side
 from medmost.domain.states import PairState
-from medmost.features.common.service import resolve_kinds
-from medmost.features.rollout.mappings.amendments_service import accept_changes, proposed_mappings
+from medmost.features.common.service import kind_heading, resolve_kinds
+from medmost.features.rollout.mappings.amendments_service import (
+    accept_changes,
+    activate_changes,
+    amendment_version,
+    describe_amendment,
+    pending_amendments,
+    proposed_mappings,
+)
 from medmost.features.rollout.mappings.diff import BATCH, count_effects, read_outcomes, rule_differences
 from medmost.features.rollout.mappings.diff_text import describe_changes, describe_outcome
 from medmost.features.rollout.mappings.schemas import (
@@ -29,10 +36,12 @@ from medmost.features.rollout.mappings.schemas import (
 )
 from medmost.features.rollout.mappings.tables import tables
 from medmost.mapping import load_mappings
+from medmost.mapping.amendments import Amendment
 from medmost.mapping.compiler import KindMapping
 from medmost.mapping.load import with_in_person_services
 from medmost.mapping.preview import trial_result, try_record
 from medmost.mapping.version import changes
+from medmost.operations.effects import Effect, combined
 from medmost.operations.progress import Progress
 from medmost.operations.results import Tried
 from medmost.store.controls import mapping_versions
@@ -43,6 +52,7 @@ from medmost.sync.pairs.planning import plan_pair
 from medmost.sync.pairs.working_set import WorkingSet
 from medmost.sync.remapping import remap
 from medmost.sync.remapping.mapping_versions import approve
+from medmost.translation import Message, join
 from medmost.translation import gettext as _
 
 
@@ -56,6 +66,8 @@ async def diff_mappings(app: App, request: DiffMappings, progress: Progress) -> 
     """
     if not request.other:
         await remap.remap_all(app.context, app.database)  # so that all resulting writes are planned
+        # The IDs are read first, so that none belongs to a later proposal than the described one.
+        approvals = await app.database.read(lambda tx: _pending_approvals(tx, app))
         waiting = await app.database.read(lambda tx: _awaiting_approval(tx, app))
         for difference in waiting:
             _add_descriptions(difference, app.context.kind(difference.kind))
@@ -63,6 +75,8 @@ async def diff_mappings(app: App, request: DiffMappings, progress: Progress) -> 
         changes = await _compare_with_active(app, app.context.mappings | proposed, progress)
         for change in changes:
             change.proposed = True
+        for change in waiting + changes:
+            change.proposal_id = approvals.get(change.kind, Effect()).digest
         return waiting + changes
     other = load_mappings(_kinds_of(Path(request.other)))
     other = with_in_person_services(
@@ -154,20 +168,57 @@ def _add_planned_writes(tx: Transaction, app: App, found: KindDifference) -> Kin
     return found
 
 
+def _pending_approvals(tx: Transaction, app: App) -> dict[str, Effect]:
+    """Return the effect of approving each changed mapping. Its digest is the ID of the proposal."""
+    approved = mapping_versions.in_state(tx, "approved")
+    waiting = mapping_versions.in_state(tx, "waiting")
+    effects = {}
+    for kind, mapping in app.context.mappings.items():
+        pending = pending_amendments(tx, kind)
+        targets = [f"approve {amendment_version(change)}" for change in pending]
+        lines = [describe_amendment(app, change) for change in pending]
+        if version := waiting.get(kind):
+            targets.append(f"approve {kind} {approved[kind].hash} -> {version.hash}")
+            rules = changes(msgspec.json.decode(approved[kind].rule), msgspec.json.decode(version.rule))
+            lines += map(Message, *(describe_changes(rules, mapping.kind, lang) for lang in ("ru", "en")))
+        if targets:
+            summary = _("{kind}: approves these mapping changes: {changes}.")
+            described = summary.format(kind=kind_heading(app, kind), changes=join("; ", lines))
+            effects[kind] = Effect(targets=tuple(targets), summary=described)
+    return effects
+
+
+def _approvals(tx: Transaction, app: App, request: ApplyMappings) -> dict[str, Effect]:
+    kinds = resolve_kinds(app, request.kind)
+    proposers = {change.by for kind in kinds for change in pending_amendments(tx, kind)}
+    if request.actor in proposers and not request.from_cli:
+        raise Fatal("MM-MAP-SAME", _("you proposed this change, so another user must approve it"))
+    return {kind: effect for kind, effect in _pending_approvals(tx, app).items() if kind in kinds}
+
+
+def apply_effect(tx: Transaction, app: App, request: ApplyMappings) -> Effect:
+    return combined(list(_approvals(tx, app, request).values()))
+
+
 async def apply_mappings(app: App, request: ApplyMappings) -> Applied:
     """Approve the active mappings and send the writes that they planned.
 
     Raises:
         Fatal: MM-MAP-SAME if the approving user proposed one of the changes in the console.
     """
-    kinds = resolve_kinds(app, request.kind)
 
-    accepted = await accept_changes(app, kinds, request)
+    def accept(tx: Transaction) -> tuple[list[str], list[Amendment]]:
+        approvals = _approvals(tx, app, request)
+        request.confirm_all(list(approvals.values()))
+        return list(approvals), accept_changes(tx, list(approvals), request.actor)
+
+    kinds, accepted = await app.database.write(accept)
+    await activate_changes(app, accepted)
     agreed = await app.database.write(lambda tx: approve(tx, app.context, kinds, request.actor))
     app.wakeup.notify("deliver.gosuslugi", "deliver.emias")
     if agreed and not app.engine.running:
         await app.engine.run_until_idle()
-    return Applied([kind for kind in kinds if kind in accepted or kind in agreed])
+    return Applied(kinds)
 
 
 async def show_tables(app: App, request: ShowTables) -> list[KindTable]:

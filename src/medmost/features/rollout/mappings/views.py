@@ -12,6 +12,7 @@ from litestar.response import Redirect
 from medmost.auth.roles import SETTINGS, STATE
 from medmost.domain.errors import Fatal, MedmostError
 from medmost.domain.record import Side
+from medmost.features.common.views import kinds_of
 from medmost.features.rollout.mappings.choices import DRIFT_LABELS, RISK_LABELS
 from medmost.features.rollout.mappings.schemas import (
     AmendMapping,
@@ -27,9 +28,11 @@ from medmost.features.rollout.mappings.schemas import (
 from medmost.i18n.formatting import as_text
 from medmost.operations.results import Tried
 from medmost.translation import gettext as _
+from medmost.web.confirmations import said
 from medmost.web.filters import return_address
 from medmost.web.guards import WebRequest, page_language
 from medmost.web.params import Id, Ports, paginate
+from medmost.web.ports import ConsolePorts
 from medmost.web.rendering import render_screen
 
 MAX_CODES: Final = 10
@@ -48,6 +51,7 @@ async def drift(request: WebRequest, ports: Ports) -> Response[str]:
         request,
         "drift.html",
         findings=findings,
+        endings=await ports.effects([EndDrift([finding.id]) for finding in findings]),
         next_cursor=next_cursor,
         patches=drifted.patches,
         codes=codes,
@@ -63,22 +67,45 @@ async def drift_end(ports: Ports, id_: Id) -> Redirect:
     return Redirect("/drift?said=drift", status_code=303)
 
 
-@get("/mappings", include_in_schema=False, opt=STATE)
-async def mappings(request: WebRequest, ports: Ports) -> Response[str]:
+async def _render_mappings(
+    request: WebRequest, ports: ConsolePorts, error: MedmostError | None = None
+) -> Response[str]:
+    # The effects are read first, so that none belongs to a later proposal than the displayed one.
+    kinds = await kinds_of(ports)
+    approvals = await ports.effects([ApplyMappings(kind=kind) for kind in kinds])
+    rejections = await ports.effects([RejectMapping(kind) for kind in kinds])
     return render_screen(
         request,
         "mappings.html",
+        approvals=dict(zip(kinds, approvals, strict=True)),
+        rejections=dict(zip(kinds, rejections, strict=True)),
+        error=error,
         tables=await ports.run(ShowTables(page_language(request))),
         pending_changes=await ports.run(DiffMappings()),
         crosswalks=await ports.run(ListCrosswalks()),
     )
 
 
-@post("/mappings/apply", include_in_schema=False, opt=SETTINGS, status_code=303)
-async def mapping_apply(request: WebRequest, ports: Ports) -> Redirect:
+@get("/mappings", include_in_schema=False, opt=STATE)
+async def mappings(request: WebRequest, ports: Ports) -> Response[str]:
+    return await _render_mappings(request, ports)
+
+
+async def _decide(
+    request: WebRequest, ports: ConsolePorts, operation: ApplyMappings | RejectMapping, wording: str
+) -> Response[str] | Redirect:
+    """Approve or reject a proposal. If that is refused, show the current proposals with the error."""
+    try:
+        await ports.run(operation)
+    except MedmostError as error:
+        return await _render_mappings(request, ports, error)
+    return Redirect(f"/mappings?said={said(operation, wording)}", status_code=303)
+
+
+@post("/mappings/apply", include_in_schema=False, opt=SETTINGS, status_code=200)
+async def mapping_apply(request: WebRequest, ports: Ports) -> Response[str] | Redirect:
     kind = str((await request.form()).get("kind", "")) or None
-    await ports.run(ApplyMappings(kind=kind))
-    return Redirect("/mappings?said=mapping", status_code=303)
+    return await _decide(request, ports, ApplyMappings(kind=kind), "mapping")
 
 
 @post("/mappings/{kind:str}/amend", include_in_schema=False, opt=SETTINGS, status_code=303)
@@ -100,13 +127,12 @@ async def mapping_amend(request: WebRequest, ports: Ports, kind: FromPath[str]) 
     )
     await ports.run(operation)
     default = "/tasks?cause=invalid" if is_code else "/mappings"
-    return Redirect(return_address(request, default, said="proposed"), status_code=303)
+    return Redirect(return_address(request, default, said=said(operation, "proposed")), status_code=303)
 
 
-@post("/mappings/{kind:str}/reject", include_in_schema=False, opt=SETTINGS, status_code=303)
-async def mapping_reject(ports: Ports, kind: FromPath[str]) -> Redirect:
-    await ports.run(RejectMapping(kind))
-    return Redirect("/mappings?said=mapping_rejected", status_code=303)
+@post("/mappings/{kind:str}/reject", include_in_schema=False, opt=SETTINGS, status_code=200)
+async def mapping_reject(request: WebRequest, ports: Ports, kind: FromPath[str]) -> Response[str] | Redirect:
+    return await _decide(request, ports, RejectMapping(kind), "mapping_rejected")
 
 
 @get("/mappings/{kind:str}/try", include_in_schema=False, opt=STATE)

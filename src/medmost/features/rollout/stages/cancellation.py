@@ -120,6 +120,15 @@ def cancelable_origin(tx: Transaction, trial: Trial | None) -> Origin | None:
     return origin
 
 
+def obstacles(tx: Transaction, trial: Trial | None) -> dict[str, int]:
+    """Return the counts that prevent a cancellation that is otherwise possible, without those that are 0."""
+    origin = origin_of(tx, trial)
+    if trial is None or origin is None:
+        return {}
+    counts = zip(("errors", "unreviewed"), _count_obstacles(tx, trial, origin), strict=True)
+    return {name: count for name, count in counts if count}
+
+
 def check(tx: Transaction, kind: str) -> Origin:
     """Return the origin of the kind's trial. Raise `Fatal` with the reason if it cannot be canceled."""
     trial = trials.all_trials(tx).get(kind)

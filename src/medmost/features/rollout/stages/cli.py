@@ -17,15 +17,17 @@ from medmost.features.rollout.stages.schemas import (
     GateCondition,
     KindState,
     PlannedCounts,
+    RestartTrial,
     SetStage,
     ShowGates,
     ShowStages,
+    StageRequest,
 )
 from medmost.features.rollout.stages.warnings import stage_warnings
 from medmost.terminal.config import load, warn
-from medmost.terminal.execute import finish, perform, run_and_print
+from medmost.terminal.execute import ask_in_terminal, finish, perform, run_and_print
 from medmost.terminal.formatting import at, display_name, stage, table, translate
-from medmost.terminal.options import Config, Json
+from medmost.terminal.options import Config, Json, Proposals
 from medmost.terminal.output import lang, localized, out, print_localized
 from medmost.translation import Message, join
 from medmost.translation import gettext as _
@@ -64,15 +66,23 @@ def stage_set(
 
 
 @app.command("approve")
-def stage_approve(kind: KindsArgument, config: Config = None, json: Json = False) -> None:
+def stage_approve(
+    kind: KindsArgument, proposals: Proposals = None, config: Config = None, json: Json = False
+) -> None:
     """Approve a stage change that another user proposed."""
-    _change_stage(config, ApproveStage(kind=kind), json)
+    _change_stage(config, ApproveStage(kind=kind, seen=" ".join(proposals) if proposals else None), json)
 
 
 @app.command("cancel")
 def stage_cancel(kind: KindsArgument, config: Config = None, json: Json = False) -> None:
     """Cancel a trial and return to the previous stage. This needs another user's approval."""
     _change_stage(config, CancelTrial(kind=kind), json)
+
+
+@app.command("restart")
+def stage_restart(kind: KindsArgument, config: Config = None, json: Json = False) -> None:
+    """Restart a trial with the current criteria. Its earlier comparisons no longer count."""
+    _change_stage(config, RestartTrial(kind=kind), json)
 
 
 @gate_app.command("show")
@@ -89,8 +99,9 @@ def gate_show(
     run_and_print(config, ShowGates(kind=kind), json, lambda gates: print_gates(gates, show_all=show_all))
 
 
-def _change_stage(folder: Path | None, request: SetStage | ApproveStage | CancelTrial, json: bool) -> None:
+def _change_stage(folder: Path | None, request: StageRequest, json: bool) -> None:
     """Run a stage change. Its warnings go to stderr, so that the JSON result has no new keys."""
+    ask_in_terminal(folder, request, json, always=isinstance(request, ApproveStage))
     code, result = perform(folder, request)
     proposed = result["proposed"].split(",") if "proposed" in result else []
     if "visit" in result:
@@ -227,6 +238,8 @@ def print_stages(result: dict[str, KindState]) -> None:
         proposed = stage(row.proposal.stage) if row.proposal else ""
         if row.proposal_cancels_trial:
             proposed = localized(_("{stage} (cancels the trial)").format(stage=proposed))
+        if row.proposal_id:
+            proposed += f", ID {row.proposal_id}"
         rows.add_row(
             f"{display_name(kind)} ({kind})",
             f"{stage(row.stage)} ({row.stage})",

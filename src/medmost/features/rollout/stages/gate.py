@@ -199,6 +199,10 @@ def evaluate(tx: Transaction, context: Context, gate: GateSettings, kind: str) -
         compared=statistics.whole.of,
         ours=statistics.whole.medmost_errors,
         people=statistics.whole.people,
+        confirmed=sum(
+            row["medmost"] for row in comparisons.sum_counters(tx, [kind], ("operation",), round_=trial.round)
+        ),
+        unreviewed=statistics.unreviewed,
         settings_changed=profile != profile_of(gate, context.declared_kind(kind)),
     )
     return result

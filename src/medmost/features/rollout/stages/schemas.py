@@ -17,7 +17,7 @@ class KindState(Struct, kw_only=True):
     """The rollout state of a kind.
 
     `brake` is the reason for an active safety stop. `pause` contains the author, start, end and reason of an
-    active pause. `possible` lists the stages that can currently be selected.
+    active pause. An approval that gives `proposal_id` as `seen` applies only to this proposal.
     """
 
     stage: str
@@ -25,17 +25,16 @@ class KindState(Struct, kw_only=True):
     paused: bool
     pause: dict[str, str] | None
     proposal: Proposal | None
+    proposal_id: str | UnsetType = UNSET
     proposal_cancels_trial: bool = False
     can_cancel_trial: bool = False
-    possible: list[str] | UnsetType = UNSET
     warnings: list[LocalizedText] | UnsetType = UNSET  # about the current or the proposed stage
+    obstacles: dict[str, int] = {}  # the `errors` and `unreviewed` differences that prevent a cancellation
 
 
 @operation("stage.show", Right.STATE)
 class ShowStages(Request[dict[str, KindState]]):
     """Get the stage, safety stop and pause of each data type"""
-
-    possible: bool = False
 
 
 @operation("stage.set", Right.SETTINGS)
@@ -43,6 +42,7 @@ class SetStage(WriteOperation[dict[str, str]]):
     """Change the stage of a data type
 
     `kind` is a data type, a comma-separated list or `all`. If one data type is rejected, none is changed.
+    Setting the current stage only withdraws a pending proposal.
     Deletions held by a safety stop still need a second user's approval, unless the request comes from the
     command line.
     """
@@ -55,7 +55,8 @@ class SetStage(WriteOperation[dict[str, str]]):
 class ApproveStage(WriteOperation[dict[str, str]]):
     """Approve a stage that another user proposed
 
-    `kind` is a data type, a comma-separated list, or `all` for every pending proposal.
+    `kind` is a data type, a comma-separated list, or `all` for every pending proposal. If `seen` is given, it
+    must list the ID of each proposal, separated by spaces.
     """
 
     kind: str
@@ -69,6 +70,19 @@ class CancelTrial(WriteOperation[dict[str, str]]):
     """
 
     kind: str
+
+
+@operation("stage.restart", Right.SETTINGS)
+class RestartTrial(WriteOperation[dict[str, str]]):
+    """Restart a trial with the current criteria and no comparisons
+
+    `kind` is a data type, a comma-separated list, or `all` for every data type in a trial stage.
+    """
+
+    kind: str
+
+
+StageRequest = SetStage | ApproveStage | CancelTrial | RestartTrial
 
 
 class GateCondition(Struct, kw_only=True):
@@ -99,7 +113,8 @@ class TrialCounts(Struct, kw_only=True):
     """The numbers of comparisons, errors by medmost and errors by users in the current trial round.
 
     `gate` and `mapping` are hashes of the thresholds and the mapping that the round is evaluated against.
-    `opened_to` is the largest share reached.
+    `opened_to` is the largest share reached. `ours` includes unreviewed differences, and `confirmed` only
+    the reviewed errors.
     """
 
     round: int
@@ -112,6 +127,8 @@ class TrialCounts(Struct, kw_only=True):
     ours: int
     people: int
     settings_changed: bool
+    confirmed: int = 0
+    unreviewed: int = 0
 
 
 class DocumentLack(Struct):
@@ -172,6 +189,7 @@ class SetPause(WriteOperation[dict[str, list[str]]]):
     kind: Short | None = None
     reason: Short = ""
     minutes: int | None = None
+    only_extends: bool = False  # a page did not show the pause that this one would replace
 
 
 class ChannelReset(Struct):

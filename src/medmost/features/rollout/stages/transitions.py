@@ -2,10 +2,15 @@
 
 Promoting a kind that is on trial requires an open gate and a decision by users. A rollback is automatic.
 Users can also cancel a trial that they started (see `cancellation`).
+
+A `plan_*` function validates a request and returns a `StageChange` without writing. `apply` carries it out.
 """
 
 from __future__ import annotations
 
+from typing import Literal
+
+from msgspec import Struct
 from msgspec.structs import replace
 
 from medmost.config.settings import GateSettings
@@ -13,7 +18,7 @@ from medmost.domain.errors import Fatal
 from medmost.domain.record import BOTH
 from medmost.domain.rollout import criteria
 from medmost.domain.rollout.criteria import Count, TrialStatistics
-from medmost.domain.rollout.stages import SHARES, Stage, stage_named, stages_of, trial_of
+from medmost.domain.rollout.stages import SHARES, Stage, stage_named, trial_of
 from medmost.domain.wait_reasons import TRIAL_WAIT_REASONS
 from medmost.features.rollout.stages import cancellation
 from medmost.features.rollout.stages import gate as stage_gate
@@ -21,6 +26,7 @@ from medmost.mapping.version import kind_hash
 from medmost.operations.results import Proposal
 from medmost.store.controls import comparisons, held_changes, safety_stops, trials
 from medmost.store.controls import stages as kind_stages
+from medmost.store.controls.safety_stops import SafetyStopRow
 from medmost.store.controls.trials import Trial
 from medmost.store.history import events, journal
 from medmost.store.records import deliveries, wakeups
@@ -35,7 +41,42 @@ ROLLBACK_CODE = "MM-GATE-BACK"
 """The code of the notification for an automatic rollback. It is resolved when a user changes the stage."""
 
 
-def request_change(
+class StageChange(Struct, frozen=True, kw_only=True):
+    """A validated request for one kind.
+
+    Attributes:
+        action: `keep` changes nothing, and `withdraw` only removes the pending proposal.
+        proposal: The pending proposal, which the change approves, replaces or withdraws.
+        trial: The current round of the kind's trial.
+        cancels: Whether the change cancels that trial.
+        ended_stops: The safety stops that the change releases.
+        held_deletions: The number of deletions that these stops hold.
+    """
+
+    action: Literal["keep", "withdraw", "propose", "set", "approve"]
+    kind: str
+    current: Stage
+    stage: Stage
+    proposal: Proposal | None
+    trial: Trial | None
+    cancels: bool = False
+    ended_stops: tuple[SafetyStopRow, ...] = ()
+    held_deletions: int = 0
+
+    @property
+    def sets_stage(self) -> bool:
+        return self.action in ("set", "approve")
+
+    @property
+    def keeps_stage(self) -> bool:
+        return self.stage == self.current and not self.cancels
+
+    @property
+    def starts_round(self) -> bool:
+        return self.sets_stage and not self.cancels and self.stage == trial_of(self.kind)
+
+
+def plan_change(
     tx: Transaction,
     context: Context,
     gate: GateSettings,
@@ -44,58 +85,54 @@ def request_change(
     stage_name: str,
     actor: str,
     deletes: bool = True,
-) -> dict[str, str]:
-    """Handle a user's request to change a kind's stage.
+) -> StageChange:
+    """Plan a user's request to change a kind's stage.
 
     A change that does not increase the share of writes takes effect immediately. Any other change becomes a
-    proposal for a second user to approve, unless the `gate.people` setting is 1. See `_change_stage` for
-    `deletes`.
+    proposal for a second user to approve, unless the `gate.people` setting is 1. Choosing the current stage
+    only withdraws a pending proposal. See `_with_ended_stops` for `deletes`.
 
     Raises:
         Fatal: MM-STAGE if the stage is invalid, or MM-GATE-SHUT or MM-GATE-STEP if the gate does not allow
             the change.
     """
-    current = _current_stage(tx, kind)
-    stage = stage_named(stage_name, kind)
-    if stage.share <= current.share:
-        return _change_stage(tx, context, gate, kind=kind, stage=stage, actor=actor, deletes=deletes)
-    cancels = _needs_cancellation(tx, context, gate, kind, stage)
-    if gate.people > 1:
-        return _propose(tx, context, kind=kind, stage=stage, actor=actor, cancels=cancels)
-    return _change_stage(
-        tx, context, gate, kind=kind, stage=stage, actor=actor, deletes=deletes, cancels=cancels
-    )
+    change = _draft(tx, kind, stage_named(stage_name, kind))
+    if change.stage == change.current:
+        return replace(change, action="withdraw" if change.proposal else "keep")
+    if change.stage.share > change.current.share:
+        change = replace(change, cancels=_needs_cancellation(tx, context, gate, kind, change.stage))
+        if gate.people > 1:
+            return _as_proposal(tx, change, actor)
+    return _with_ended_stops(tx, change, deletes=deletes)
 
 
-def request_cancellation(
-    tx: Transaction, context: Context, gate: GateSettings, *, kind: str, actor: str
-) -> dict[str, str]:
-    """Propose to cancel a kind's trial, or cancel it if `gate.people` is 1.
+def plan_cancellation(tx: Transaction, gate: GateSettings, *, kind: str, actor: str) -> StageChange:
+    """Plan a proposal to cancel a kind's trial, or the cancellation itself if `gate.people` is 1.
 
     Raises:
         Fatal: MM-STAGE-CANCEL if the trial cannot be canceled.
     """
-    stage = cancellation.check(tx, kind).stage
-    if gate.people > 1:
-        return _propose(tx, context, kind=kind, stage=stage, actor=actor, cancels=True)
-    return _change_stage(tx, context, gate, kind=kind, stage=stage, actor=actor, cancels=True)
+    change = replace(_draft(tx, kind, cancellation.check(tx, kind).stage), cancels=True)
+    return _as_proposal(tx, change, actor) if gate.people > 1 else change
 
 
-def _propose(
-    tx: Transaction, context: Context, *, kind: str, stage: Stage, actor: str, cancels: bool
-) -> dict[str, str]:
-    proposal = Proposal(kind=kind, stage=stage, proposed_by=actor, proposed_at=context.clock.now())
-    trials.propose(tx, proposal)
-    cancellation.record_proposal(tx, kind, cancels=cancels)
-    details = {"cancels_trial": kind} if cancels else {}
-    entry = {"act": "stage.proposed", "kind": kind, "stage": stage, "actor": actor}
-    journal.append(tx, context.writer, proposal.proposed_at, entry | details, [])
-    command = f"medmost stage approve {kind}"
-    return {kind: _current_stage(tx, kind), "proposed": stage, "by": actor, "next": command} | details
+def plan_restart(tx: Transaction, kind: str) -> StageChange:
+    """Plan a new round of a kind's trial. It releases no safety stop.
+
+    Raises:
+        Fatal: MM-STAGE if the kind is not in its trial stage.
+    """
+    change = _draft(tx, kind, trial_of(kind))
+    if change.current != change.stage:
+        message = _("{kind} has no trial to restart, because its stage is not {stage}")
+        raise Fatal("MM-STAGE", message.format(kind=kind, stage=change.stage.value))
+    return change
 
 
-def approve(tx: Transaction, context: Context, gate: GateSettings, kind: str, actor: str) -> dict[str, str]:
-    """Apply the stage that another user proposed, after checking the gate again.
+def plan_approval(
+    tx: Transaction, context: Context, gate: GateSettings, kind: str, actor: str
+) -> StageChange:
+    """Plan the stage that another user proposed, after checking the gate again.
 
     Raises:
         Fatal: MM-STAGE-NONE if there is no proposal, MM-STAGE-SAME if `actor` made the proposal, or
@@ -111,34 +148,85 @@ def approve(tx: Transaction, context: Context, gate: GateSettings, kind: str, ac
                 actor=actor
             ),
         )
-    stage = Stage(proposal.stage)
-    cancels = cancellation.is_proposed(tx, kind)
-    if not cancels:
-        _check_promotion(tx, context, gate, kind, stage)
-    return _change_stage(
-        tx,
-        context,
-        gate,
+    change = proposed_change(tx, proposal)
+    if change.cancels:
+        cancellation.check(tx, kind)
+    else:
+        _check_promotion(tx, context, gate, kind, change.stage)
+    return change
+
+
+def proposed_change(tx: Transaction, proposal: Proposal) -> StageChange:
+    """Return the change that approving a proposal makes, without checking that it is allowed."""
+    change = _draft(tx, proposal.kind, Stage(proposal.stage))
+    change = replace(change, action="approve", cancels=cancellation.is_proposed(tx, proposal.kind))
+    return _with_ended_stops(tx, change, deletes=True)
+
+
+def _draft(tx: Transaction, kind: str, stage: Stage) -> StageChange:
+    return StageChange(
+        action="set",
         kind=kind,
+        current=_current_stage(tx, kind),
         stage=stage,
-        actor=actor,
-        proposed_by=proposal.proposed_by,
-        cancels=cancels,
+        proposal=trials.proposals(tx).get(kind),
+        trial=trials.all_trials(tx).get(kind),
     )
 
 
-def allowed_stages(tx: Transaction, context: Context, gate: GateSettings, kind: str) -> list[str]:
-    """Return the stages that `request_change` would currently accept, most restrictive first."""
-    current_share = _current_stage(tx, kind).share
-    allowed = list[str]()
-    for stage in stages_of(kind):
-        try:
-            if stage.share > current_share:
-                _needs_cancellation(tx, context, gate, kind, stage)
-        except Fatal:
-            continue
-        allowed.append(stage)
-    return allowed
+def _as_proposal(tx: Transaction, change: StageChange, actor: str) -> StageChange:
+    pending = change.proposal
+    is_repeat = (
+        pending is not None
+        and (pending.stage, pending.proposed_by) == (change.stage, actor)
+        and cancellation.is_proposed(tx, change.kind) == change.cancels
+    )
+    return replace(change, action="keep" if is_repeat else "propose")
+
+
+def _with_ended_stops(tx: Transaction, change: StageChange, *, deletes: bool) -> StageChange:
+    """Add the kind's safety stops that an exceeded threshold caused, because a new stage releases them.
+
+    They stay active if the change cancels a trial, or if `deletes` is False and they hold deletions.
+    """
+    stops = [
+        stop for stop in safety_stops.active(tx) if stop.kind == change.kind and stop.code in THRESHOLD_CODES
+    ]
+    if change.cancels or not stops:
+        return change
+    deletions = sum(held_changes.count(tx, held_changes.Selection([change.kind], "deletes")).values())
+    if deletions and not deletes:
+        return change
+    return replace(change, ended_stops=tuple(stops), held_deletions=deletions)
+
+
+def apply(
+    tx: Transaction, context: Context, gate: GateSettings, change: StageChange, actor: str
+) -> dict[str, str]:
+    """Carry out a change that was planned in this transaction, and return the kind's stage and proposal."""
+    kind = change.kind
+    details = {"cancels_trial": kind} if change.cancels else {}
+    if change.sets_stage:
+        _change_stage(tx, context, gate, change, actor)
+        return {kind: change.stage, **details}
+    if change.action == "withdraw":
+        trials.withdraw(tx, kind)
+        journal.append(
+            tx,
+            context.writer,
+            context.clock.now(),
+            {"act": "stage.withdrawn", "kind": kind, "actor": actor},
+            [],
+        )
+    if change.action == "propose":
+        proposal = Proposal(kind=kind, stage=change.stage, proposed_by=actor, proposed_at=context.clock.now())
+        trials.propose(tx, proposal)
+        cancellation.record_proposal(tx, kind, cancels=change.cancels)
+        entry = {"act": "stage.proposed", "kind": kind, "stage": change.stage, "actor": actor}
+        journal.append(tx, context.writer, proposal.proposed_at, entry | details, [])
+    if kind in trials.proposals(tx):
+        details = {"proposed": change.stage, "by": actor, "next": f"medmost stage approve {kind}"} | details
+    return {kind: change.current, **details}
 
 
 def _store_stage(tx: Transaction, kind: str, stage: Stage) -> None:
@@ -212,53 +300,29 @@ def _check_promotion(tx: Transaction, context: Context, gate: GateSettings, kind
 
 
 def _change_stage(
-    tx: Transaction,
-    context: Context,
-    gate: GateSettings,
-    *,
-    kind: str,
-    stage: Stage,
-    actor: str,
-    proposed_by: str = "",
-    deletes: bool = True,
-    cancels: bool = False,
-) -> dict[str, str]:
-    """Change the stage and write the journal entry in the same transaction.
-
-    Entering the trial stage starts a new round with no comparisons. Safety stops caused by an exceeded
-    threshold are released, because the user who sets a stage is assumed to have reviewed them. If `deletes`
-    is False and the kind has held deletions, the safety stops stay active. `cancels` cancels the trial first,
-    and releases no safety stop.
-    """
+    tx: Transaction, context: Context, gate: GateSettings, change: StageChange, actor: str
+) -> None:
+    """Change the stage and write the journal entry in the same transaction."""
     now = context.clock.now()
-    previous = _current_stage(tx, kind)
-    trial = trials.all_trials(tx).get(kind)
-    if cancels:
+    kind, stage, trial = change.kind, change.stage, change.trial
+    if change.cancels:
         trial = _cancel_trial(tx, context, gate, kind, stage)
-    elif stage == trial_of(kind):
-        replaced = trial
+    elif change.starts_round:
         trial = stage_gate.start_round(tx, context, gate, kind, actor)
-        cancellation.record_start(tx, previous, replaced, trial)
+        cancellation.record_start(tx, change.current, change.trial, trial)
     elif trial is not None:
         trials.save(tx, replace(trial, stage_at=now, reached=max(trial.reached, stage.share)))
     _store_stage(tx, kind, stage)
-    releasable = [
-        safety_stop
-        for safety_stop in safety_stops.active(tx)
-        if safety_stop.kind == kind and safety_stop.code in THRESHOLD_CODES
-    ]
-    if cancels or (not deletes and held_changes.count(tx, held_changes.Selection([kind], "deletes"))):
-        releasable = []
-    safety_stop_checks.release(tx, context, releasable, actor)
+    safety_stop_checks.release(tx, context, list(change.ended_stops), actor)
     for side in BOTH:
         wakeups.release(tx, side.value, TRIAL_WAIT_REASONS)
     events.add_event(tx, now, "brake-ok", system="", kind=kind, code=ROLLBACK_CODE)
-    entry = {"act": "stage.set", "kind": kind, "stage": stage, "from": previous, "actor": actor}
-    entry |= {"proposed_by": proposed_by} if proposed_by else {}
+    entry = {"act": "stage.set", "kind": kind, "stage": stage, "from": change.current, "actor": actor}
+    if change.action == "approve" and change.proposal:
+        entry["proposed_by"] = change.proposal.proposed_by
     entry |= {"gate": trial.digest} if trial is not None else {}
-    details = {"cancels_trial": kind} if cancels else {}
-    journal.append(tx, context.writer, now, entry | details, [])
-    return {kind: stage, **details}
+    entry |= {"cancels_trial": kind} if change.cancels else {}
+    journal.append(tx, context.writer, now, entry, [])
 
 
 def _cancel_trial(

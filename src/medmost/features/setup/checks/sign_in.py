@@ -10,7 +10,7 @@ from medmost.config.urls import split_url
 from medmost.config.validation import is_loopback
 from medmost.domain.errors import MedmostError
 from medmost.features.citizens.citizen.gateway_login import GatewayLogin
-from medmost.features.citizens.citizen.sign_in_failures import missing_claims, ongoing_cause
+from medmost.features.citizens.citizen.sign_in_failures import ongoing_failures
 from medmost.features.setup.checks.consents import count_represented_links
 from medmost.features.setup.checks.findings import general_finding
 from medmost.features.setup.checks.schemas import CheckFinding
@@ -36,7 +36,7 @@ async def check_sign_in(app: App) -> list[CheckFinding]:
         general_finding("MM-CHECK-SIGN-IN", message.format(reason=reason), "warning", advice)
         for reason in await _obstacles(app)
     ]
-    return findings + (await _check_children(app) if has_gateway else [])
+    return findings + (await _check_logout(app) + await _check_children(app) if has_gateway else [])
 
 
 async def _obstacles(app: App) -> list[Message]:
@@ -55,11 +55,23 @@ async def _obstacles(app: App) -> list[Message]:
     is_local = any(is_loopback(split_url(url or settings.base_url).hostname or "") for url in browser_urls)
     if is_local and app.config.environment.name != "stand":
         reasons.append(_("browsers get a loopback address: use public URLs, and list a gateway in gateways"))
-    if cause := await app.database.read(ongoing_cause):
-        reasons.append(_("the latest attempts failed with {code}").format(code=cause))
-    if claims := await app.database.read(missing_claims):
-        reasons.append(_("the last failed attempt lacked valid claims: {claims}").format(claims=claims))
+    for failure in await app.database.read(ongoing_failures):
+        message = _("the last attempt failed with {code}: {reason}")
+        reasons.append(message.format(code=failure.code, reason=failure.reason))
     return reasons
+
+
+async def _check_logout(app: App) -> list[CheckFinding]:
+    login = GatewayLogin(app.config.citizen_openid, app.context.clock.now)
+    try:
+        await login.probe()
+    except MedmostError:
+        return []  # `_obstacles` reports it
+    if await login.logout():
+        return []
+    message = _("the gateway has no end_session_endpoint, so its session outlasts a citizen's logout")
+    advice = _("ask the vendor for the logout address, and set citizen_openid.logout_url")
+    return [general_finding("MM-CHECK-LOGOUT", message, "warning", advice)]
 
 
 async def _check_children(app: App) -> list[CheckFinding]:

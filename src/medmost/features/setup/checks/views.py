@@ -16,6 +16,7 @@ from medmost.features.common.views import apply_pause_form
 from medmost.features.daily_work.schedule.schemas import ShowSchedule
 from medmost.features.daily_work.status.presenters import build_overview
 from medmost.features.federal.booking.schemas import Bookings, ShowBookings
+from medmost.features.rollout.stages.schemas import SetPause
 from medmost.features.setup.checks.schemas import CheckSystems, ShowUnverified
 from medmost.i18n.labels import Choices, Label
 from medmost.web.guards import WebRequest, page_language
@@ -62,6 +63,7 @@ SEVERITY_LABELS: Final = Choices(
 
 
 async def _render_page(request: WebRequest, ports: ConsolePorts, check_result: Any) -> Response[str]:
+    resumptions = {side.value: await ports.effect(SetPause(paused=False, kind=side.value)) for side in Side}
     schedule = await ports.run(ShowSchedule())
     view = build_overview(
         await ports.status(),
@@ -81,6 +83,7 @@ async def _render_page(request: WebRequest, ports: ConsolePorts, check_result: A
         overview=view,
         connections=schedule.systems,
         check_result=check_result,
+        resumptions=resumptions,
         unverified=(await ports.run(ShowUnverified())).groups,
         group_labels=GROUP_LABELS,
         bookings=bookings,

@@ -62,6 +62,8 @@ async def test_failed_sign_in_gives_no_session_and_is_explained_to_staff(tmp_pat
             person.claims, person.user_info = claims, user_info
             page = await sign_in(client)
             assert (page.status, code in page.text) == (status, True)
+            assert "Выйти и начать заново" in page.text
+            assert "prompt=login" in (await client.get("/link/login")).url  # the gateway has no logout
             assert (await client.get("/link/export")).status == 400
 
         await fails(PROOF, valid, 503, "MM-OPENID-DOWN")
@@ -88,7 +90,11 @@ async def test_failed_sign_in_gives_no_session_and_is_explained_to_staff(tmp_pat
         page = await sign_in(client)
         assert await findings(systems, "MM-CHECK-SIGN-IN") == ""
         page = await client.post("/link/leave", mark=page.input_values("mark")[0])
-        assert (page.status, "Выйти из Госуслуг" in page.text) == (200, False)
+        assert (page.status, "закройте все окна браузера" in page.text) == (200, True)
+        assert "prompt=login" in (await client.get("/link/login")).url
+        await sign_in(client)
+        assert "prompt" not in (await client.get("/link/login")).url
+        assert "end_session_endpoint" in await findings(systems, "MM-CHECK-LOGOUT")
         assert all(
             path.startswith("/esia-rs/") for path in await esia_calls(systems)
         )  # the organization's token

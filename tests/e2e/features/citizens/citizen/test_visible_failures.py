@@ -52,6 +52,7 @@ async def test_only_failures_of_the_installation_notify_staff(tmp_path: Path) ->
                     "gosuslugi", "PUT", "/stand/esia", {"trouble": "ESIA-007053", "trouble_count": 4}
                 )
                 for _ in range(4):
+                    client.session.cookie_jar.clear()  # another citizen's browser
                     assert (await client.get("/link/login")).status == 403
                 await until(notifications, "the notification")
                 assert "ESIA-007053" in await warnings(systems, "MM-CHECK-SIGN-IN")

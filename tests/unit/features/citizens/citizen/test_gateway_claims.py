@@ -74,16 +74,13 @@ def test_required_claim_cannot_be_missing_or_mistyped(name):
     for value in (None, "", [], {}, [INFO[name]], *INVALID[name]):
         with pytest.raises(GatewayRejection, match="MM-LINK-TOKEN") as caught:
             account(**{name: value})
-        assert (caught.value.claims, caught.value.reason) == (
-            (f"info.{name}",),
-            f"missing or invalid claims: info.{name}",
-        )
+        assert caught.value.reason == f"missing or invalid claims: info.{name}"
 
 
 def test_every_missing_claim_is_named():
     with pytest.raises(GatewayRejection) as caught:
         parse_account({"sub": "1000300047"}, CitizenClaims())
-    assert caught.value.claims == ("info.uid", "info.trusted", "info.birthDate", "info.snils")
+    assert caught.value.reason.endswith(": info.uid, info.trusted, info.birthDate, info.snils")
 
 
 @pytest.mark.parametrize("flag", [False, "false"])
@@ -111,7 +108,7 @@ def test_every_proof_must_have_its_value():
     for amr in (None, "", "esia-test", ["pwd"], {"esia": 1}):
         with pytest.raises(GatewayRejection) as caught:
             check_proof({"amr": amr, "broker": {"external": True}}, proof)
-        assert caught.value.claims == ("amr",)
+        assert caught.value.reason.endswith("shown by amr")
 
 
 @pytest.mark.parametrize(

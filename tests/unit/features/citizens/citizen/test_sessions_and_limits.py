@@ -1,4 +1,4 @@
-"""Tests for the components of the citizen's page: session expiry, attempt limits and ЕСИА personal data."""
+"""Tests for the components of the citizen's page: session expiry, the login limit and ЕСИА personal data."""
 
 from __future__ import annotations
 
@@ -60,18 +60,22 @@ def test_anonymous_sessions_are_evicted_before_signed_in_ones(monkeypatch: pytes
     assert store.find(signed_in, 0.0) is not None
 
 
-def test_new_sessions_and_rejected_attempts_are_rate_limited() -> None:
+def test_new_sessions_are_rate_limited() -> None:
     store = CitizenSessions()
     attempts = [store.start(None, "ru", 0.0) for _ in range(sessions.MAX_LOGINS + 1)]
     assert [attempt is None for attempt in attempts[-2:]] == [False, True]
     assert store.start(None, "ru", sessions.LOGIN_WINDOW_SECONDS) is not None
-    for _ in range(sessions.MAX_REJECTIONS):
-        assert store.count_attempt("1", 0.0)
-    assert not store.count_attempt("1", 1.0)
-    assert store.count_attempt("2", 1.0)
-    store.refund_attempt("1", 0.0)
-    assert [store.count_attempt("1", 2.0) for _ in range(2)] == [True, False]
-    assert store.count_attempt("1", sessions.REJECTION_WINDOW_SECONDS)
+
+
+def test_idle_session_keeps_only_what_a_logout_needs() -> None:
+    store = CitizenSessions()
+    cookie, visit = store.start(None, "ru", 0.0) or pytest.fail("no session")
+    visit.id_token = "token"
+    cookie = store.sign_in(cookie, ACCOUNT)
+    assert store.find(cookie, sessions.IDLE_SECONDS + 1) is None
+    assert (visit.account, store.id_token(cookie)) == (None, "token")
+    assert store.find(cookie, sessions.LIFETIME_SECONDS + 1) is None
+    assert store.id_token(cookie) == ""
 
 
 def policy_document(**overrides: Any) -> dict[str, Any]:
@@ -182,3 +186,8 @@ def test_esia_errors_map_to_specific_codes() -> None:
         text: login_error(text).code for text in ("ESIA-007055: x", "ESIA-007004: x", "ESIA-007053: x", "")
     }
     assert list(codes.values()) == ["MM-LINK-UNTRUSTED", "MM-LINK-DECLINED", "MM-LINK-ESIA", "MM-LINK-ESIA"]
+
+
+@pytest.mark.parametrize(("sent", "named"), [("invalid_scope", "invalid_scope"), ("Иванова", "error")])
+def test_only_a_standard_oauth_code_is_repeated(sent: str, named: str) -> None:
+    assert login_error("Иванова", sent).en == f"Gosuslugi did not confirm the login ({named}): log in again"

@@ -9,9 +9,14 @@ from msgspec.structs import replace
 
 from medmost.domain.errors import Fatal, Refused, Transient
 from medmost.domain.record import Side
+from medmost.domain.routes import MAX_COUNTED_FAILURES
 from medmost.features.citizens.citizen import presenters
-from medmost.features.citizens.citizen.sessions import MAX_REJECTIONS, CitizenSession
+from medmost.features.citizens.citizen.sessions import CitizenSession
+from medmost.features.citizens.citizen.sign_in_failures import ongoing_failures
+from medmost.store import retention
 from medmost.store.channels.citizen_reports import Topic
+from medmost.store.channels.link_attempts import MAX_REJECTIONS
+from medmost.store.history import events, streaks
 from medmost.store.records import links, pairs
 from medmost.systems.gosuslugi.login import EsiaAccount
 from medmost.systems.gosuslugi.policy_holders import EsiaPolicyHolder, Policy
@@ -46,6 +51,18 @@ class Site(Clinic):
     async def agree(self, visit, typed="", at=0):
         await self.pages.accept_consent(visit, at, self.pages.document("ru").sha256, "ru", typed)
         await self.sync()
+
+    async def fail(self, person, typed, oid, browser=""):
+        visit = replace(session(holder(person, oid=oid)), browser=browser)
+        with pytest.raises(Refused, match=NOT_CONFIRMED):
+            await self.agree(visit, typed)
+
+    async def is_stalled(self):
+        stored = await self.env.database.read(streaks.load)
+        return any(streak.failures >= MAX_COUNTED_FAILURES for streak in stored.values())
+
+    async def causes(self):
+        return [failure.reason.en for failure in await self.env.database.read(ongoing_failures)]
 
     async def states(self, visit):
         views = presenters.choices_of(await self.pages.choices(visit), "ru", self.pages.terms)
@@ -239,8 +256,7 @@ async def test_repeated_withdrawal_does_not_reach_the_childs_link(site):
     await site.agree(parent, FIRST)
     await site.agree(parent, at=1)
     await site.pages.withdraw(parent, 0)
-    with pytest.raises(Refused, match="MM-LINK-NONE"):
-        await site.pages.withdraw(parent, 0)
+    await site.pages.withdraw(parent, 0)
     assert await site.accounts() == ["2"]
 
 
@@ -302,7 +318,7 @@ async def test_parallel_attempts_are_counted_before_the_lookup(site):
 
 
 @pytest.mark.parametrize("verified", [False, True])
-async def test_outage_is_reported_and_counts_only_for_an_unverified_number(site, verified):
+async def test_outage_is_reported_and_costs_no_attempt(site, verified):
     await site.register(FIRST, ANNA)
     visit = session(replace(holder(ANNA), policies=(Policy(number=FIRST, verified=verified),)))
     site.env.emias.start_outage()
@@ -310,12 +326,78 @@ async def test_outage_is_reported_and_counts_only_for_an_unverified_number(site,
         with pytest.raises(Transient):
             await site.agree(visit)
     site.env.emias.end_outage()
-    if not verified:
-        with pytest.raises(Refused, match="MM-LINK-ATTEMPTS"):
-            await site.agree(visit)
-        site.clock.at += 3600
     await site.agree(visit)
     assert await site.accounts() == ["1"]
+
+
+async def test_errors_of_one_card_count_for_an_hour_in_every_process(site):
+    def fail():
+        raise Transient("MM-SYS-PAGE", "не разобран", "unreadable")
+
+    await site.register(FIRST, ANNA)
+    visit = session(holder(ANNA, oid="1000300047"))
+    for _ in range(MAX_REJECTIONS):
+        site.pages = citizen_pages(site.env)
+        site.env.emias.before_call("find", fail)
+        with pytest.raises(Refused, match=NOT_CONFIRMED):
+            await site.agree(visit, SECOND)
+    site.clock.at += 3599
+    with pytest.raises(Refused, match="MM-LINK-ATTEMPTS"):
+        await site.agree(visit, FIRST)
+    await site.fail(ZOYA, FIRST, "2")  # another account has its own attempts
+    site.clock.at += 2
+    await site.agree(visit, FIRST)
+    (category,) = (category for category in retention.SIMPLE if category.table == "link_attempt")
+    await site.env.database.write(lambda tx: retention.purge(tx, category, site.clock.at))
+    (row,) = await site.env.database.read(lambda tx: tx.execute("SELECT * FROM link_attempt").fetchall())
+    assert row[2] > site.clock.at
+
+
+@pytest.mark.parametrize("is_known_outage", [False, True])
+async def test_denied_searches_are_an_outage_only_if_emias_denies_all_access(site, is_known_outage):
+    async def deny(*_, **__):
+        raise Fatal("MM-SYS-DENIED", "Иванова", "Ivanova")
+
+    site.env.emias.find = deny
+    if is_known_outage:
+        await site.env.database.write(lambda tx: events.add_event(tx, site.clock.at, "token", system="emias"))
+    for oid in "123":
+        with pytest.raises(Fatal if is_known_outage else Refused):
+            await site.pages.accept_consent(
+                session(holder(ANNA, oid=oid)), 0, site.pages.document("ru").sha256, "ru", FIRST
+            )
+    assert await site.causes() == ["access is denied (status 401 or 403)"]
+
+
+@pytest.mark.parametrize(
+    ("person", "number", "citizens", "cause"),
+    [
+        (ANNA | {"first_name": None}, FIRST, 3, "lacks the claim firstName"),
+        (ANNA | {"snils": VERA["snils"]}, FIRST, 5, "or lack: snils"),
+        (ZOYA, FIRST, 10, "another person's"),
+        (ANNA, "7799000000000018", 10, "no card in force"),
+    ],
+)
+async def test_failures_of_enough_accounts_stall_linking_until_a_success(
+    site, person, number, citizens, cause
+):
+    await site.register(FIRST, ANNA)
+    for oid in (*range(1, citizens), 1, 1):
+        await site.fail(person, number, str(oid))
+    assert not await site.is_stalled()
+    await site.fail(person, number, "last")
+    (reported,) = await site.causes()
+    assert (await site.is_stalled(), cause in reported) == (True, True)
+    await site.agree(session(holder(ANNA, oid="99")), FIRST)
+    assert (await site.is_stalled(), await site.causes()) == (False, [])
+
+
+async def test_typing_errors_and_one_browser_never_stall_linking(site):
+    await site.register(FIRST, ANNA)
+    for oid in range(12):
+        await site.fail(ANNA, FIRST[:-1] + "0", str(oid))
+        await site.fail(ANNA | {"first_name": None}, FIRST, str(oid), browser="shared")
+    assert not await site.is_stalled()
 
 
 async def test_success_costs_no_attempt(site):

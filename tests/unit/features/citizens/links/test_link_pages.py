@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from datetime import date
 from pathlib import Path
 from typing import Any
@@ -112,8 +113,8 @@ async def test_officer_erases_patient_and_gets_certificate(tmp_path: Path) -> No
             env.backend.emias.put("policy", policy(number))
         await env.backend.synchronize()
 
-        async def erase(number: str) -> tuple[int, str]:
-            form = {"policy_number": number, "reason": "Требование от 23.12", "sure": "yes"}
+        async def erase(number: str, seen: str = "?") -> tuple[int, str]:
+            form = {"policy_number": number, "reason": "Требование от 23.12", "seen": seen}
             headers = {"X-CSRF-Token": client.csrf_token}
             async with client.session.post("/links/erase", data=form, headers=headers) as response:
                 return response.status, await response.text()
@@ -123,12 +124,21 @@ async def test_officer_erases_patient_and_gets_certificate(tmp_path: Path) -> No
             assert "Уничтожить данные пациента" in await form.text()
         status, page = await erase("7799999999999999")
         assert (status, "MM-ERASE-NOBODY" in page) == (400, True)
-        status, page = await erase(f"{number[:4]} {number[4:]}")
+        status, page = await erase(number)
+        assert ("Рыбова" in page, (tmp_path / "acts").exists()) == (True, False)
+        (seen,) = re.findall(r'name="seen" value="(\w+)"', page)
+        status, page = await erase(str(policy(2)["policyNumber"]), seen)
+        assert "MM-ACTION-STALE" in page
+        status, page = await erase(f"{number[:4]} {number[4:]}", seen)
         assert status == 200
         assert all(
             text in page for text in (number, "Рыбова", "Требование от 23.12", "person.erase", "link-officer")
         )
+        status, repeated = await erase(number, seen)
         (file,) = (tmp_path / "acts").iterdir()
+        assert (status, f"/links/acts/{file.stem}" in repeated) == (200, True)
+        async with client.session.get("/links/erase") as form:
+            assert f"/links/acts/{file.stem}" in await form.text()
         assert (file.stat().st_mode & 0o777, file.parent.stat().st_mode & 0o777) == (0o600, 0o700)
         async with client.session.get(f"/links/acts/{file.stem}") as certificate:
             assert await certificate.read() == file.read_bytes()

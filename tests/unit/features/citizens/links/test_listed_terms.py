@@ -271,7 +271,8 @@ async def test_later_paper_renews_a_link(clinic: Clinic, file: Path, lists: list
 )
 async def test_other_paper_renews_nothing(clinic: Clinic, file: Path, line: str) -> None:
     await run_import(clinic, file, DATED, FIRST)
-    assert [row.code for row in (await run_import(clinic, file, DATED, line)).refused] == ["MM-LINK-TAKEN"]
+    code = "MM-LINK-CONSENT" if "2030" in line else "MM-LINK-TAKEN"  # it cannot have been signed yet
+    assert [row.code for row in (await run_import(clinic, file, DATED, line)).refused] == [code]
 
 
 async def test_no_paper_of_a_renewed_link_undoes_a_withdrawal(clinic: Clinic, file: Path) -> None:

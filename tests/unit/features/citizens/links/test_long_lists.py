@@ -10,6 +10,7 @@ import pytest
 import typer
 
 from medmost.features.citizens.links import cli as links
+from medmost.features.citizens.links import list_parts
 from medmost.features.citizens.links.schemas import ImportLinks
 
 
@@ -37,7 +38,7 @@ def test_long_list_is_sent_in_batches(
         }
 
     monkeypatch.setattr(links, "perform", perform)
-    monkeypatch.setattr(links, "PART_BYTES", 1000)
+    monkeypatch.setattr(list_parts, "PART_BYTES", 1000)
     file = tmp_path / "list.csv"
     rows = [f"{number},{number},на бумаге\n" for number in range(1, 41)]
     file.write_text("oid,policy_number,consent\n" + "".join(rows) + "1,2,3,4\n")

@@ -237,7 +237,7 @@ async def test_citizen_and_operator_see_the_true_reason(city: City) -> None:
     await env.synchronize()
     history = await citizen_pages(env).policy_history(session_of(env, FIRST, "1"), 0, "en")
     assert [record.state for record in history.flowed] == ["not_connected"]
-    assert [(why.code, why.detail) for why in history.why if why.kind == "result"] == [("not_connected", "1")]
+    assert [(why.code, why.count) for why in history.why if why.kind == "result"] == [("not_connected", 1)]
     (pair,) = await env.database.read(lambda tx: pairs.latest_ids(tx, "result", 1))
     records = (await run(city.app, ShowPatient(pair=pair))).records
     causes = {record.cause.code for record in records if record.record.kind == "result" and record.cause}

@@ -60,11 +60,18 @@ async def test_each_group_of_proposals_is_approved_separately(env: ConsoleEnv) -
     async with env.browser("admin") as client:
         page = await fetch(client)
         assert len(page.xpath("//*[@data-proposal]")) == 3
-        results_only, wave = page.xpath("//*[@data-proposal]//form[button[@value='connect']]")
+        results_only, wave = page.xpath("//*[@data-proposal]//form[.//button[@value='connect']]")
         await submit(client, [*wave.form_values(), ("act", "connect")])
         assert await disconnected(env) == dict.fromkeys(CLINICS[:2], everything)
         await submit(client, [*results_only.form_values(), ("act", "connect")])
         assert await disconnected(env) == {CLINICS[0]: ["vaccination", "visit"], CLINICS[1]: everything}
+
+
+async def test_connected_clinic_gets_no_proposal(env: ConsoleEnv) -> None:
+    async with env.browser("admin") as client:
+        _, html = await submit(client, [("id", CLINICS[0]), ("act", "connect")])
+    assert "Ничего не изменилось" in html
+    assert (await env.operate("clinics.proposals"))[1] == []
 
 
 async def test_invalid_selection_changes_nothing(env: ConsoleEnv) -> None:

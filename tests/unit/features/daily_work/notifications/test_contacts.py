@@ -8,6 +8,8 @@ from pathlib import Path
 import pytest
 
 from medmost.config.settings import NotificationSettings
+from support.console.action_cases.accounts import with_mail
+from support.console.actions import Click, find_form, open_page
 from support.console.server import Client, console_env
 from support.e2e.smtp_server import MailHandler, mail_server
 
@@ -61,3 +63,33 @@ async def test_invalid_field_displays_error(tmp_path: Path) -> None:
             assert page.count("aria-invalid=true") == 1, fields
             assert all(text in page for text in fields.values()), "the input is preserved"
             assert not env.app.notifier.recipients
+
+
+async def test_edit_retains_what_the_form_does_not_display(tmp_path: Path) -> None:
+    url = "json://user:secret@127.0.0.1/duty"
+    async with with_mail(tmp_path) as env, env.browser("senior") as client:
+        stored = {"urls": [url], "kinds": ["visit"], "events": ["outage"], "duty": ["daily 08:00-20:00"]}
+        await env.operate("notices.contact", name="Anna", mail="ana@example.org", after=15, **stored)
+
+        async def edit(**fields: str) -> str:
+            page = await open_page(client, "/notices")
+            assert "secret" not in page.xpath("string(//details//textarea[@name='urls'])")
+            form = find_form(page, Click("/notices", "^Apply the changes", fields), "/notices/contacts")
+            return (await form.submit(client))[1]
+
+        assert await edit() == "/notices?said=nothing"
+        await edit(mail="anna@example.org")
+        person = env.app.notifier.recipients[1000]
+        assert (person.mail, person.urls[0], person.kinds) == ("anna@example.org", url, ("visit",))
+        await edit(remove_urls="on")
+        assert url not in env.app.notifier.recipients[1000].urls
+        async with env.browser("operator") as other:
+            assert "anna@" not in str((await other.request("GET", "/api/v1/notices/rules"))[1])
+
+
+async def test_id_of_a_removed_contact_is_not_reused(tmp_path: Path) -> None:
+    async with with_mail(tmp_path) as env:
+        await env.operate("notices.contact", name="Anna", mail="anna@example.org")
+        await env.operate("notices.contact.remove", name="Anna")
+        await env.operate("notices.contact", name="Boris", mail="boris@example.org")
+        assert list(env.app.notifier.recipients) == [1001]

@@ -78,6 +78,12 @@ class NotifierHarness:
         self.preferences = msgspec.structs.replace(self.preferences, **changes)
         await self.notifier.refresh_preferences()
 
+    async def acknowledge(self) -> None:
+        await self.set_preferences(acknowledged=tuple(await self.notifier.unacknowledged()))
+
+    async def unacknowledged(self) -> list[str]:
+        return list((await self.notifier.unacknowledged()).values())
+
     async def load(self) -> NotifierState | None:
         return decode(self.stored) if self.stored else None
 
@@ -250,8 +256,8 @@ async def test_patient_mismatch_notifies_security_officer(event: str, code: str,
     harness.restart()
     (incident,) = await harness.notifier.open_incidents()
     assert (incident["notice"], incident["code"], incident["acknowledged"]) == (notification, code, False)
-    assert await harness.notifier.unacknowledged() == [f"patient|emias|result|{code}"]
-    await harness.set_preferences(acknowledged=harness.now)
+    assert await harness.unacknowledged() == [f"patient|emias|result|{code}"]
+    await harness.acknowledge()
     assert await harness.notifier.open_incidents() == []
     await harness.emit(event, system="emias", object_kind="result", code=code)
     await harness.advance(seconds=20)
@@ -413,9 +419,9 @@ async def test_acknowledged_incident_is_not_escalated() -> None:
     harness = NotifierHarness(TWO_CONTACTS)
     await harness.emit("unreachable")
     await harness.advance(60)
-    assert await harness.notifier.unacknowledged() == ["outage|emias"]
-    await harness.set_preferences(acknowledged=harness.now)
-    assert await harness.notifier.unacknowledged() == []
+    assert await harness.unacknowledged() == ["outage|emias"]
+    await harness.acknowledge()
+    assert await harness.unacknowledged() == []
     assert [incident["acknowledged"] for incident in await harness.notifier.open_incidents()] == [True]
     await harness.advance(20 * 60, step=10)
     await harness.emit("reachable")
@@ -429,10 +435,60 @@ async def test_acknowledgment_does_not_cover_later_incident() -> None:
     harness = NotifierHarness(TWO_CONTACTS)
     await harness.emit("unreachable")
     await harness.advance(20)
-    await harness.set_preferences(acknowledged=harness.now)
+    await harness.acknowledge()
     await harness.emit("token", "gosuslugi")
     await harness.advance(20)
-    assert await harness.notifier.unacknowledged() == ["token|gosuslugi"]
+    assert await harness.unacknowledged() == ["token|gosuslugi"]
+
+
+async def test_acknowledgment_does_not_cover_the_next_outage_of_the_same_system() -> None:
+    harness = NotifierHarness(TWO_CONTACTS)
+    await harness.emit("unreachable")
+    await harness.advance(20)
+    await harness.acknowledge()
+    await harness.emit("reachable")
+    await harness.advance(CALM_SECONDS + 60, step=10)
+    await harness.emit("unreachable")
+    await harness.advance(20 * 60, step=10)
+    assert harness.sent[-1][0] == "duty://two"
+
+
+async def test_end_of_a_silence_releases_only_its_own_notifications() -> None:
+    harness = NotifierHarness(TWO_CONTACTS)
+    until = harness.now + timedelta(days=7)
+    first, second = (SilenceRule(system=name, until=until, by="senior") for name in ("emias", "gosuslugi"))
+    await harness.set_preferences(silences=(first, second))
+    await harness.emit("unreachable")
+    await harness.emit("unreachable", "gosuslugi")
+    await harness.advance(60)
+    assert harness.sent == []
+    await harness.set_preferences(silences=(second,))
+    await harness.advance(1)
+    assert [message[:2] for message in harness.sent] == [("duty://one", "medmost: ЕМИАС: нет связи")]
+    await harness.advance(15 * 60, step=10)
+    assert [message[:2] for message in harness.sent[1:]] == [("duty://two", "medmost: ЕМИАС: нет связи")]
+
+
+async def test_removed_contact_loses_its_queue() -> None:
+    harness = NotifierHarness()
+    harness.failing_urls.add("duty://new")
+    await harness.set_preferences(people={1000: Recipient(name="Новый", urls=("duty://new",))})
+    await harness.emit("unreachable")
+    await harness.advance(20)
+    assert await harness.notifier.queued_addresses() == {"1000/0"}
+    await harness.set_preferences(people={})
+    assert await harness.notifier.undelivered() == []
+
+
+async def test_hanging_addresses_do_not_delay_the_result_of_a_test() -> None:
+    class Hanging(NotifierHarness):
+        async def send(self, url: str, title: str, body: str) -> bool:
+            return await (asyncio.Event().wait() if url == "duty://one" else super().send(url, title, body))
+
+    harness = Hanging(TWO_CONTACTS)
+    recipients("duty://two")  # load Apprise before the timeout starts
+    results = await harness.notifier.send_test(timeout_seconds=0.5)
+    assert [(item["taken"], item.get("timed_out")) for item in results] == [(False, True), (True, None)]
 
 
 async def test_silence_suppresses_incident_that_ends_in_time() -> None:

@@ -83,6 +83,14 @@ async def test_changed_limits_apply_immediately_and_persist(harness: ConsoleEnv)
     assert engine.schedule.poll_interval == PollInterval(300, 900)
 
 
+async def test_window_without_both_times_is_rejected(harness: ConsoleEnv) -> None:
+    async with harness.browser("senior") as client:
+        for window in ({"day": "daily", "date": "2030-01-01"}, {"day": "sun"}, {"begin": "01:00"}):
+            status, page = await sends(client, "emias", per_minute="900", **window)
+            assert (status, "время начала и окончания" in page) == (400, True)
+    assert (await harness.operate("schedule"))[1]["changed"] == {}
+
+
 async def test_maximum_of_changes_is_optional(harness: ConsoleEnv) -> None:
     limits = harness.backend.context.limits
     async with harness.browser("senior") as client:

@@ -210,3 +210,14 @@ async def test_tasks_with_the_same_problem_in_two_data_types_have_different_titl
     await clinic.sync()
     titles = sorted(task.title["en"] for task in await run(clinic.app, ListTasks()))
     assert titles == ["Unknown code in “Status” · Result", "Unknown code in “Status” · Visit"]
+
+
+@both_databases
+async def test_only_a_role_that_can_work_on_a_task_can_own_it(clinic: Clinic) -> None:
+    await clinic.env.database.write(add_accounts)
+    await hold(clinic, "a", NORTH, BAD_TIME)
+    (task,) = await run(clinic.app, ListTasks())
+    for name in ("viewer", "admin", "link-officer"):
+        with pytest.raises(Fatal, match="cannot work on this task"):
+            await run(clinic.app, UpdateTask(task.id, name))
+    assert (await run(clinic.app, UpdateTask(task.id, "operator"))).owner == "operator"

@@ -99,7 +99,7 @@ async def test_a_repair_lists_a_replaced_result_and_leaves_it_alone(site, loss):
     code, report = await site.run("audit", kind="result")
     (finding,) = report["findings"]
     assert (code, finding["plan"], finding["key"][-4:]) == (1, f"person lost_{loss}", ANNA[-4:])
-    assert (await site.run("tasks.list"))[1] == []
+    assert [task["causes"] for task in (await site.run("tasks.list"))[1]] == [["finding"]]
     await repair(site, kind="result")
     assert records(site.env, PORTAL, "result") == shown
     (task,) = (await site.run("tasks.list"))[1]

@@ -91,3 +91,16 @@ async def test_migration_report_has_the_signed_counts_and_findings(tmp_path: Pat
         assert LABELS["healthy"].ru not in content
         assert copy in content
         assert "Ульяна" not in content
+
+
+@pytest.mark.slow
+async def test_signed_audit_names_its_approver(tmp_path: Path) -> None:
+    async with console_env(tmp_path) as env, env.browser("senior") as client:
+        _, audit = await env.operate("audit", kind="organization")
+        await env.operate("runs.sign", what="audit", id=audit["run"], by="Иванова")
+        _, run = await env.operate("runs.show", what="audit", id=audit["run"])
+        for format_ in ("html", "xlsx"):
+            form = {"format": format_, "_csrf": client.csrf_token}
+            content = await download(client, f"/runs/audit/{audit['run']}/report", form)
+            assert "Иванова" in content
+            assert run["signed_at"] in content

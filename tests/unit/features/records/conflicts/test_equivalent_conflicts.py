@@ -29,6 +29,11 @@ def gosuslugi_last_names(env: ConsoleEnv) -> list[str]:
     return sorted(str(gosuslugi.doc("policy", ref)["Фамилия"]) for ref in gosuslugi.refs("policy"))
 
 
+def emias_last_names(env: ConsoleEnv) -> list[str]:
+    emias = env.backend.emias
+    return sorted(str(emias.doc("policy", ref)["lastName"]) for ref in emias.refs("policy"))
+
+
 async def group_sizes(env: ConsoleEnv) -> list[int]:
     return [row["alike"] for row in (await env.operate("conflicts.page", values=True))[1]["rows"]]
 
@@ -60,8 +65,31 @@ async def test_bulk_undo_reverts_changes_that_were_already_sent(tmp_path: Path) 
         await env.operate("bulk.undo", id=batch["id"])
         await env.backend.synchronize()
         assert gosuslugi_last_names(env) == ["Королев", "Семенов"]
+        assert (emias_last_names(env), await group_sizes(env)) == (["Королёв", "Семёнов"], [2, 2])
         with pytest.raises(Exception, match="MM-BULK-OVER"):
             await env.operate("bulk.undo", id=batch["id"])
+
+
+@pytest.mark.parametrize("is_sent", [True, False])
+async def test_undoing_an_approved_action_needs_approval(tmp_path: Path, is_sent: bool) -> None:
+    async with console_env(tmp_path) as env:
+        await create_conflicts(env, ("Семенов", "Семёнов"), ("Королев", "Королёв"))
+        _, batch = await env.operate("bulk.propose", act="conflicts.resolve", take="gosuslugi", actor="anna")
+        await env.operate("pause", kind="policy", paused=not is_sent)
+        await env.operate("bulk.approve", id=batch["id"], actor="oleg")
+        _, undo = await env.operate("bulk.undo", id=batch["id"], actor="oleg")
+        await env.backend.synchronize()
+        assert (undo["state"], await group_sizes(env)) == ("proposed", [])
+        with pytest.raises(Exception, match="MM-BULK-SAME"):
+            await env.operate("bulk.approve", id=undo["id"], actor="oleg")
+        await env.operate("bulk.approve", id=undo["id"], actor="vera")
+        await env.operate("pause", kind="policy", paused=False)
+        await env.backend.synchronize()
+        assert (gosuslugi_last_names(env), emias_last_names(env), await group_sizes(env)) == (
+            ["Королев", "Семенов"],
+            ["Королёв", "Семёнов"],
+            [2, 2],
+        )
 
 
 async def test_large_group_needs_a_second_user(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

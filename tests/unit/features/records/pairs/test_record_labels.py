@@ -37,7 +37,7 @@ async def test_citizen_learns_that_a_copy_is_outdated(clinic: Clinic) -> None:
         )
     )
     views = [record_of(record, "en", {}) for record in records]
-    assert {view.what: view.is_copy_outdated for view in views} == {
+    assert {view.what: bool(view.warning) for view in views} == {
         "Проба current": False,
         "Проба corrected": True,
         "Проба new": False,

@@ -89,14 +89,7 @@ async def test_thresholds_are_journaled_before_trial_starts(tmp_path: Path) -> N
 
 async def test_promotion_requires_second_user(tmp_path: Path) -> None:
     async with clerks(tmp_path, TWO_APPROVERS) as team:
-        env = team.env
-        settings = team.settings
-
-        async def approve(actor: str) -> Any:
-            return await env.database.write(
-                lambda tx: transitions.approve(tx, env.context, settings, "policy", actor)
-            )
-
+        approve = partial(team.approve, "policy")
         with pytest.raises(Fatal, match="MM-STAGE-NONE"):
             await approve("boris")
         assert (await team.stage("policy", "full", "anna"))["proposed"] == "full"

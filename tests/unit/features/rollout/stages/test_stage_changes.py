@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import AsyncIterator
+from contextlib import suppress
 from pathlib import Path
 
 import pytest
@@ -12,6 +13,7 @@ from medmost.config.settings import GateSettings
 from medmost.domain.errors import Fatal
 from medmost.domain.record import Side
 from medmost.domain.rollout.criteria import Condition
+from medmost.domain.rollout.stages import stages_of, trial_of
 from medmost.features.rollout.stages import service, transitions
 from medmost.features.rollout.stages.gate import format_condition, start_round
 from medmost.features.rollout.stages.schemas import ApproveStage, SetStage, ShowStages
@@ -35,18 +37,32 @@ async def run(team: Clerks, transition, **arguments):
 
 
 async def approve(team: Clerks, kind: str = "policy", actor: str = "boris") -> str:
-    return (await run(team, transitions.approve, kind=kind, actor=actor))[kind]
+    return (await team.approve(kind, actor))[kind]
 
 
 async def move(team: Clerks, *stages: str, kind: str = "policy") -> None:
+    """Go through these stages. Naming the current trial stage restarts the trial."""
     for stage in stages:
-        if "proposed" in await team.stage(kind, stage):
+        if stage == trial_of(kind) == (await team.gate(kind)).stage:
+            await team.restart(kind)
+        elif "proposed" in await team.stage(kind, stage):
             await approve(team, kind)
         assert (await team.gate(kind)).stage == stage
 
 
+async def allowed_stages(team: Clerks) -> list[str]:
+    allowed: list[str] = []
+    for stage in stages_of("policy"):
+        with suppress(Fatal):
+            await run(team, transitions.plan_change, kind="policy", stage_name=stage, actor="anna")
+            allowed.append(stage)
+    return allowed
+
+
 async def cancel(team: Clerks, kind: str = "policy") -> str:
-    await run(team, transitions.request_cancellation, kind=kind, actor="anna")
+    await team.apply(
+        lambda tx: transitions.plan_cancellation(tx, team.settings, kind=kind, actor="anna"), "anna"
+    )
     with pytest.raises(Fatal, match="MM-STAGE-SAME"):
         await approve(team, kind, "anna")
     return await approve(team, kind)
@@ -143,9 +159,9 @@ async def test_automatic_return_is_never_lifted(team: Clerks) -> None:
             await cancel(team)
     await move(team, "double-entry", "observe")
     without_writes = ["stopped", "observe", "double-entry"]
-    assert await run(team, transitions.allowed_stages, kind="policy") == without_writes
+    assert await allowed_stages(team) == without_writes
     assert await cancel(team) == "observe"
-    assert await run(team, transitions.allowed_stages, kind="policy") == without_writes
+    assert await allowed_stages(team) == without_writes
     with pytest.raises(Fatal, match="MM-STAGE-CANCEL"):
         await cancel(team)
 

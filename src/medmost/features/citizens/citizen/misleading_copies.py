@@ -1,0 +1,96 @@
+"""What Gosuslugi shows a citizen although it is wrong, for the warnings on their pages."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import Final
+
+import msgspec
+
+from medmost.domain.reasons import RESTRICTING, WRONG_COPY, Reason
+from medmost.domain.states import Presence
+from medmost.domain.visibility import shows_outdated_copy, shows_wrong_copy
+from medmost.features.citizens.citizen import history
+from medmost.features.citizens.citizen.policies import PolicyChoice
+from medmost.features.citizens.citizen.receipts import Receipt
+from medmost.features.citizens.links.matching import person_of_holder
+from medmost.features.federal.documents.visibility import portal_catalog
+from medmost.store.records import links
+from medmost.store.records.pairs import PairRow
+from medmost.store.transaction import Transaction
+from medmost.sync.pairs.authorization import served_visibility
+from medmost.sync.pairs.context import Context
+from medmost.sync.pairs.working_set import WorkingSet
+
+_UNTRUE: Final = WRONG_COPY - RESTRICTING
+"""A restricted record is true, and the citizen is not told about it."""
+
+
+class WrongCopy(msgspec.Struct, frozen=True):
+    """A copy whose record may be another person's, so only its data type and its delivery are described."""
+
+    kind: str
+    sent_at: float | None
+
+
+class MisleadingCopies(msgspec.Struct, frozen=True):
+    """The wrong copies of a policy, and the number of its listed records that have a warning."""
+
+    wrong: list[WrongCopy] = []
+    differing: int = 0
+
+
+def misleading_copies(
+    tx: Transaction, context: Context, choice: PolicyChoice, receipts: Iterable[Receipt]
+) -> MisleadingCopies:
+    """Return the misleading copies of a policy. They outlast its link, and so does the warning."""
+    number = _own_number(choice, receipts)
+    if not number:
+        return MisleadingCopies()
+    work = WorkingSet(tx, context)
+    viewer = person_of_holder(choice.holder, number)
+    is_listed = choice.link is not None and not choice.obstacle
+    catalog = portal_catalog(tx, context)
+    wrong = []
+    listed = []
+    for row in history.medical_rows(work, links.patient_index(context.cipher, number)):
+        kind = context.declared_kind(row.pair.kind)
+        is_outdated = shows_outdated_copy(row.pair, kind, row.state, row.behind)
+        if not (is_outdated or history.is_shown_as_canceled(kind, row.pair)):
+            continue
+        decision = served_visibility(work, row, viewer=viewer)
+        if is_listed and decision.may_disclose:
+            listed.append(row)
+        elif _is_untrue(context, row, decision.reasons) and history.may_be_seen(tx, row.pair, catalog):
+            wrong.append(WrongCopy(row.pair.kind, history.last_sent_at(tx, context, row.pair)))
+    differing = sum(
+        record.warning not in ("", "canceling") for record in history.describe(tx, context, listed)
+    )
+    return MisleadingCopies(sorted(wrong, key=lambda copy: copy.sent_at or 0.0, reverse=True), differing)
+
+
+def _own_number(choice: PolicyChoice, receipts: Iterable[Receipt]) -> str:
+    """Return the number that is known to be the holder's, or an empty string."""
+    if choice.concealed or (choice.holder.child and not choice.of_age):
+        return ""
+    if choice.link is not None or choice.verified:
+        return choice.number
+    own = (
+        receipt.number
+        for receipt in receipts
+        if receipt.holder.oid == choice.holder.oid and receipt.number == receipt.link.policy_number
+    )
+    return next((number for number in own if choice.number in ("", number)), "")
+
+
+def _is_untrue(context: Context, row: PairRow, reasons: frozenset[Reason]) -> bool:
+    pair = row.pair
+    kind = context.declared_kind(pair.kind)
+    if kind.is_appointment and history.shows_cancellation(kind, pair):
+        return False
+    if reasons & _UNTRUE:
+        return True
+    if reasons & RESTRICTING and not reasons & {Reason.DELETED, Reason.CANCELLED}:
+        return False
+    is_copy = pair.emias.presence != Presence.NEVER  # otherwise, it is the citizen's own booking
+    return is_copy and shows_wrong_copy(pair, row.state, row.behind)

@@ -1,0 +1,108 @@
+"""The effect of an operation: its targets, what it deletes or overwrites, and its other losses.
+
+A page or a command displays the effect and sends its digest back. The operation computes the effect again in
+its transaction, and writes nothing if the digests differ.
+"""
+
+from __future__ import annotations
+
+import hashlib
+from collections import Counter
+from collections.abc import Iterable, Sequence
+from typing import Final, Literal
+
+from msgspec import Struct, json
+
+from medmost.domain.errors import Fatal
+from medmost.translation import EMPTY, Message, join
+from medmost.translation import gettext as _
+
+ASK: Final = "?"
+"""In `seen`, the prefix of a digest whose warning was not displayed. Alone, it stands for any effect."""
+
+
+class Damage(Struct, frozen=True, order=True):
+    """The number of records of one kind that an operation deletes or overwrites in one system."""
+
+    does: Literal["delete", "overwrite"]
+    system: str
+    kind: str
+    count: int = 1
+
+
+class Loss(Struct, frozen=True):
+    """Another loss, such as a trial. The digest covers only `key`, so `text` may have a growing count."""
+
+    key: str
+    text: Message
+
+
+class Effect(Struct, frozen=True):
+    """What an operation would do now. An effect without targets changes nothing.
+
+    Attributes:
+        targets: The stable ID and the version of each target, and the chosen outcome. They contain no values
+            of a patient, and nothing that ordinary traffic changes.
+        summary: A sentence that describes the action. The digest does not cover it.
+    """
+
+    targets: tuple[str, ...] = ()
+    damage: tuple[Damage, ...] = ()
+    losses: tuple[Loss, ...] = ()
+    summary: Message = EMPTY
+
+    @property
+    def is_empty(self) -> bool:
+        return not self.targets
+
+    @property
+    def asks(self) -> bool:
+        """Whether the user must confirm the action."""
+        return bool(self.damage or self.losses)
+
+    @property
+    def digest(self) -> str:
+        covered = (sorted(self.targets), sorted(self.damage), sorted(loss.key for loss in self.losses))
+        return hashlib.sha256(json.encode(covered)).hexdigest()[:16]
+
+    def check(self, seen: str | None) -> None:
+        """Check that the user has seen this effect. `seen` lists the digests that a form displayed.
+
+        Raises:
+            Unconfirmed: The effect has changed, or the user has not yet confirmed its warning.
+        """
+        if seen is None or self.is_empty:
+            return
+        digests = seen.split()
+        if self.digest in digests or (ASK in digests and not self.asks):
+            return
+        if ASK in digests or ASK + self.digest in digests:
+            raise Unconfirmed("MM-ACTION-CONFIRM", _("This action needs a confirmation."), self)
+        message = _("Nothing was done, because the situation has changed since you saw it. Review it again.")
+        raise Unconfirmed("MM-ACTION-STALE", message, self)
+
+
+class Unconfirmed(Fatal):
+    """The refusal of an operation whose current `effect` the user has not confirmed."""
+
+    def __init__(self, code: str, message: Message, effect: Effect) -> None:
+        super().__init__(code, message)
+        self.effect = effect
+
+
+def combined(parts: Sequence[Effect]) -> Effect:
+    """Return the effect of several changes that are made together."""
+    return Effect(
+        targets=tuple(target for part in parts for target in part.targets),
+        damage=total_damage(damage for part in parts for damage in part.damage),
+        losses=tuple(loss for part in parts for loss in part.losses),
+        summary=join(" ", (part.summary for part in parts if part.summary.en)),
+    )
+
+
+def total_damage(parts: Iterable[Damage]) -> tuple[Damage, ...]:
+    """Add up the counts of each action, system and kind."""
+    counts = Counter[tuple[Literal["delete", "overwrite"], str, str]]()
+    for part in parts:
+        counts[part.does, part.system, part.kind] += part.count
+    return tuple(Damage(*key, count) for key, count in sorted(counts.items()) if count)

@@ -1,0 +1,109 @@
+"""Erase a patient's data, but keep what protects the citizen (rule: erasure-keeps-protections).
+
+An upcoming appointment continues without its values. A wrong copy gets a pair that only removes it, and that
+names no patient.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable
+from typing import NamedTuple
+
+from medmost.domain.erasure import has_wrong_copy, is_upcoming_visit, removal_of, visit_without_values
+from medmost.domain.record import BOTH, ErasedCopy, RegistryEntry, Side
+from medmost.domain.states import DocumentState
+from medmost.store import erasure
+from medmost.store.channels import documents
+from medmost.store.records import clinics, pairs, refs
+from medmost.store.records.pairs import PairRow
+from medmost.store.transaction import Transaction, lock_exclusive
+from medmost.sync.pairs.clinics import clinic_of
+from medmost.sync.pairs.context import Context
+from medmost.sync.pairs.erased_pairs import check_later
+from medmost.sync.pairs.replan import replan
+from medmost.sync.pairs.unit_of_work import UnitOfWork
+
+
+class Unfinished(NamedTuple):
+    """A patient's upcoming appointments, and the other pairs whose copies must be withdrawn."""
+
+    visits: list[PairRow]
+    wrong_copies: dict[int, ErasedCopy]
+
+
+def find_unfinished(tx: Transaction, context: Context, patients: Collection[bytes]) -> Unfinished:
+    now = context.clock.now()
+    kinds = [name for name, mapping in context.mappings.items() if mapping.kind.personal]
+    found = Unfinished([], {})
+    for row in pairs.without_locks(tx, context.cipher, pairs.ids_of_patients(tx, patients, kinds)):
+        kind = context.declared_kind(row.pair.kind)
+        if is_upcoming_visit(row.pair, kind, now):
+            found.visits.append(row)
+        elif has_wrong_copy(row.pair, kind, row.state, row.behind, now):
+            found.wrong_copies[row.pair.id] = row.pair.erased_copy or _describe(tx, context, row, patients)
+    return found
+
+
+def _describe(tx: Transaction, context: Context, row: PairRow, patients: Collection[bytes]) -> ErasedCopy:
+    pair = row.pair
+    ref = pair.gosuslugi.ref or ""
+    is_document = context.declared_kind(pair.kind).channel == "remd" and ref.isdecimal()
+    entries = [
+        RegistryEntry(document.contents.emdr_id, document.uid)
+        for document in (documents.of_pair(tx, context.cipher, int(ref)) if is_document else ())
+        if document.state is DocumentState.REGISTERED and document.patient in patients
+    ]
+    clinic = clinic_of(row) or clinics.of_pairs(tx, [pair.id]).get(pair.id, "")
+    return ErasedCopy(pair.kind, ref, pair.gosuslugi.version, clinic, tuple(entries))
+
+
+def erase(
+    tx: Transaction, context: Context, patients: Collection[bytes], *, name: str, at: float, by: str
+) -> tuple[list[str], tuple[ErasedCopy, ...]]:
+    """Erase a patient. Return the erasure markers and the wrong copies, which the recovery log needs."""
+    lock_exclusive(tx)
+    visits, wrong_copies = find_unfinished(tx, context, patients)
+    ids = [row.pair.id for row in visits]
+    # A new link must not pair a removed copy again, because its deletion would look like the citizen's.
+    marks = erasure.erase(
+        tx, context.cipher, patients, name=name, at=at, by=by, unpaired={*ids, *wrong_copies}
+    )
+    context.pending_pairs.pop(ids)
+    work = UnitOfWork(tx, context, "read")
+    rows = [_add_visit(work, row) for row in visits]
+    for row in rows:
+        replan(work, row)
+        check_later(work, row)
+    work.save()  # the rules of `finish` would record the patient's number again
+    erasure.use_next_key(tx, context.cipher, ids)
+    remove_copies(tx, context, wrong_copies.values())
+    return marks, tuple(wrong_copies.values())
+
+
+def _add_visit(work: UnitOfWork, erased: PairRow) -> PairRow:
+    """Store an appointment again under its pair's ID, which the origin IDs of its records contain."""
+    pair = visit_without_values(erased.pair, work.context.declared_kind(erased.pair.kind))
+    row = work.rows[pair.id] = PairRow(pair, row_version=erased.row_version)
+    work.index_patient(row, erased.patient_index)
+    work.index_key(row, erased.key_index, live=erased.key_live)
+    for side in BOTH:
+        if (ref := pair.side(side).ref) is not None:
+            work.bind(pair.kind, side, ref, pair.id)
+            if erased.pair.side(side).sent is not None:  # the unconfirmed write has been erased too
+                work.request_read(pair.kind, side, ref)
+    return row
+
+
+def remove_copies(tx: Transaction, context: Context, copies: Iterable[ErasedCopy]) -> None:
+    """Plan the removal of each wrong copy of an erased patient, unless it already has a pair."""
+    work = UnitOfWork(tx, context, "read")
+    for copy in copies:
+        if copy.kind not in context.mappings or refs.pair_id_for(tx, copy.kind, Side.GOSUSLUGI, copy.ref):
+            continue
+        row = work.new_pair(copy.kind)
+        row.pair = removal_of(row.pair.id, context.declared_kind(copy.kind), copy)
+        work.index_patient(row, None)
+        work.bind(copy.kind, Side.GOSUSLUGI, copy.ref, row.pair.id)
+        replan(work, row)
+        clinics.save(tx, [(row.pair.id, copy.clinic)] if copy.clinic else [])
+    work.save()

@@ -94,8 +94,8 @@ CALLS: Final = (
     Call("documents.list"),
     Call("documents.list registered", state="registered"),
     Call("documents.sign", id=s.DOCUMENT, signature=_signature),
-    Call("dead.retry", ids=[s.failed_delivery]),
     Call("dead.drop", ids=[s.failed_delivery]),
+    Call("dead.retry", ids=[s.failed_delivery]),  # last, because the retry would revive the next dead letter
     Call("entries.name", pairs=[s.POLICY]),
     Call("entries.show", id=s.comparison, organization=""),
     Call("entries.judge", ids=[s.comparison], verdict="emias"),

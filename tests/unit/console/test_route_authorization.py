@@ -183,10 +183,10 @@ async def test_clerk_accesses_only_own_organization(env: ConsoleEnv) -> None:
 @pytest.mark.parametrize("line", lines("proposed by others"), ids=lambda line: line["route"])
 async def test_user_cannot_approve_own_proposal(env: ConsoleEnv, line: dict[str, str]) -> None:
     await env.create_conflicts(1)
-    for proposer in ("senior", PROPOSER):
+    for proposer, take in (("senior", "gosuslugi"), (PROPOSER, "emias")):  # an equal proposal is a repeat
         if "bulk" in line["route"]:
             _, proposal = await env.operate(
-                "bulk.propose", act="conflicts.resolve", take="emias", actor=proposer
+                "bulk.propose", act="conflicts.resolve", take=take, actor=proposer
             )
             number = proposal["id"]
         else:

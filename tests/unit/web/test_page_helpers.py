@@ -100,10 +100,9 @@ def test_every_code_has_a_label() -> None:
         (RISK_LABELS, ["safe", "risky", "breaking"]),
     ):
         assert set(codes) <= set(labels["ru"])
+    pattern = r"""(?:[?&]said=|\bsaid\([\w\[\]]+, ["'])([a-z_]+)"""
     confirmations = {
-        name
-        for path in SOURCES.rglob("*.py")
-        for name in re.findall(r"[?&]said=([a-z_]+)", path.read_text("utf-8"))
+        name for path in SOURCES.rglob("*.py") for name in re.findall(pattern, path.read_text("utf-8"))
     }
     assert len(confirmations) > 20
     assert confirmations <= set(CONFIRMATION_LABELS["ru"])

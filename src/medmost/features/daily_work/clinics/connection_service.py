@@ -265,13 +265,15 @@ def _plan(
     if isinstance(request, RejectConnection):
         return _plan_rejection(connections, oids, [kind for kind in kinds if kind != LATER_KINDS])
     steps = []
+    # Such a clinic gets an entry for every kind, so that it stays connected if `others` is disconnected.
+    unconnected = {oid for kind, oid in product(kinds, oids) if not connections[kind].is_connected(oid)}
     for kind, oid in product(kinds, oids):
         table = connections[kind]
         proposal = table.proposals.get(oid)
         if isinstance(request, DisconnectClinics):
             if proposal or table.entries.get(oid, True):
                 steps.append(_Step("disconnect", kind, oid, proposal))
-        elif proposal or not table.is_connected(oid):
+        elif proposal or (oid in unconnected and not table.entries.get(oid, oid == OTHERS)):
             if app.config.gate.people == 1 or (proposal and proposal.by != request.actor):
                 steps.append(_Step("connect", kind, oid, proposal))
             elif proposal is None:

@@ -15,18 +15,19 @@ _CERTAIN: Final = re.compile(
 )
 _LIKELY: Final = re.compile(
     r"[ЂЃѓЉЊЌЋЏђљњќћџЈ‚\u2500-\u2593]"  # Russian letters of the Mac, DOS or ISO code page
-    r'|(?:^|[;,\t|"])[…•–—][Ѐ-ӿ]{2}|\b[а-я]+[ЯЮЁ](?![А-Я])'  # the Mac code page differs in few letters
+    r"|\b[а-я]+[ЯЮЁ](?![А-Я])"  # the Mac code page differs in few letters
     r"|(?:[РС][^\x00-\x7fА-яЁё«»\xa0]){2}|[РС][°µЅѕё»][РС]"  # UTF-8
 )
 _POSSIBLE_SIGNS: Final = (
     _LIKELY.pattern,
     r"[¤¦¬ЅѕјґҐ][А-я]|[А-я][¤¦¬ЅѕјґҐЄЇЎ]|®[Ѐ-ӿ]|(?<![А-я])\xad",
+    r"[…•€‰™›‹”][а-я…„’]|’…|(?<!\w)[–—’][а-я]|-[‘„][а-я]",  # capital letters of the Mac code page
     r"[°±¶·ієїё][Р-Я][Р-п]{2}",
     # Capital letters in the wrong places.
-    r"\b[а-я]+[А-Я]{5}|\b[а-я]+[А-Я]{3,} [А-Я]{5}",
-    r"[Р-Я]{2}[а-п]{1,2}[Р-Я]{2}|[Р-Я]{3}[а-п]{2}[Р-Я]",
+    r"\b[а-я]+[А-Я]{4}|\b[а-я]+[А-Я]{3,} [А-Я]{5}",
+    r"[Р-Я]{2}[а-п]{1,2}[Р-Я]{2}|[Р-Я]{3}[а-п]{2}|\b[а-п]+[Р-Я]+[а-п]+[Р-Я]",
     # Spelling that is impossible in Russian.
-    r"(?i:(?<![\w(])[ъьы][а-я]|[бвгджзк-нп-тф-щ]й[а-я]|[аеиоуыэюяй][ъыь]|ъ[а-джзи-э]|щ[бвгджзй-мпстх-щ]|[жш]ы|йй)",
+    r"(?i:(?<![\w(])[ъьы][а-я]|[бвгджзк-нп-тф-щ]й[а-я]|[аеиоуыэюяй][ыь]|[еиоуыэюяй]ъ|(?<!а)ъ[а-джзи-э]|щ[бвгджзй-мпстх-щ]|[жш]ы|йй)",
 )
 _POSSIBLE: Final = re.compile("|".join(_POSSIBLE_SIGNS))
 """Signs that names such as «Неъматов» have too, so they count only if another code page fits better."""
@@ -38,7 +39,9 @@ _CLEAR_LEAD: Final = 0.1
 _LONG_WORD: Final = 5
 _MAX_WORDS: Final = 1000
 _RUSSIAN_TEXT: Final = re.compile(r"[ -~\sА-яЁё№«»–—]*")
-_RARE_IN_WINDOWS: Final = re.compile(r"[ЂЃѓЉЊЌЋЏђљњќћџЈ¤¦¬†‡‹›]|„(?!.*[“”])|(?<!\w)[®\xad]|Ґ(?![а-я]{3})")
+_RARE_IN_WINDOWS: Final = re.compile(
+    r"[ЂЃѓЉЊЌЋЏђљњќћџЈ¤¦¬†‡‹›]|„(?!.*[“”])|(?<!\w)[®\xad]|Ґ(?![а-я]{3})|[ЎўЁЄЇ][§©®\xad]"
+)
 _NAME: Final = re.compile(r"\b[А-ЯЁІЇЄҐЎ][а-яёіїєґў]{2,}\b|\b[ІЇЄ]\.")
 _CODE_PAGES: Final = ("cp1251", "cp866", "mac_cyrillic", "koi8_r", "iso8859_5")
 _MISREAD_AS: Final = ("cp1251", "cp866", "cp1252")
@@ -52,7 +55,7 @@ def garbled_line(sample: bytes, code_page: str) -> int | None:
     if not lines:
         return None
     words = list(dict.fromkeys(re.findall(rb"[\x80-\xff]+", sample)))[:_MAX_WORDS]
-    lead = max(_fit(words, other) for other in _CODE_PAGES) - _fit(words, code_page)
+    lead = _lead_of_another(b" ".join(words), code_page)
     if lead > _CLEAR_LEAD and max(map(len, words)) >= _LONG_WORD:
         return next(iter(lines))
     signs = _POSSIBLE if lead > _SMALL_LEAD else _LIKELY
@@ -62,11 +65,20 @@ def garbled_line(sample: bytes, code_page: str) -> int | None:
     return next((number for number, line in lines.items() if _CERTAIN.search(line)), None)
 
 
-def _fit(words: list[bytes], code_page: str) -> float:
-    """Return how much the words resemble Russian in a code page. Ignore case, which chardet overrates."""
+def _lead_of_another(words: bytes, code_page: str) -> float:
+    """Return how much better the words fit another code page in which they look no more garbled."""
+    own, *others = (words.decode(page, "replace") for page in (code_page, *_CODE_PAGES))
+    signs = len(_POSSIBLE.findall(own))
+    fits = [_fit(other) for other in others if len(_POSSIBLE.findall(other)) <= signs]
+    return max(fits, default=0.0) - _fit(own)
+
+
+def _fit(text: str) -> float:
+    """Return how much a text resembles Russian. Ignore case, which chardet overrates."""
     import chardet  # slow to import
 
-    lowered = b" ".join(words).decode(code_page, "replace").lower().encode("cp1251", "replace")
+    # chardet underrates a word with a dash before it or a hard sign in it.
+    lowered = re.sub("[–—](?![еи])|ъ(?=[ея])", "", text.lower()).encode("cp1251", "replace")
     if lowered.isascii():
         return 0.0
     return chardet.detect(lowered, include_encodings=["cp1251"], no_match_encoding="cp1251")["confidence"]

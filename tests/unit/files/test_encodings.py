@@ -30,7 +30,19 @@ def test_table_with_one_row_is_read(encoding: str) -> None:
 
 @pytest.mark.parametrize(
     "text",
-    ["Неъматов", "ЫДЫРЫСОВ НУРЛАН", "Жылдыз Асанова", "Ґудзь Ігор", "СПбГБУЗ", "Энджерикс®В", "001/у", "‰"],
+    [
+        *(
+            "Неъматов",
+            "ЫДЫРЫСОВ НУРЛАН",
+            "Жылдыз Асанова",
+            "Ґудзь Ігор",
+            "СПбГБУЗ",
+            "Энджерикс®В",
+            "001/у",
+            "‰",
+        ),
+        *("Объем", "ОБЪЕМЕ", "Маъруф", "МБк/мл", "свТ4", "–отрицательно", "Rh–фактор"),
+    ],
 )
 def test_name_that_only_looks_garbled_is_read(text: str) -> None:
     for rows in (1, 30):
@@ -38,7 +50,7 @@ def test_name_that_only_looks_garbled_is_read(text: str) -> None:
         assert decoded(table.encode("cp1251")) == table
 
 
-@pytest.mark.parametrize("text", ["Да", "Ж", "мл", "ммоль/л", "УЗИ", "Общий анализ"])
+@pytest.mark.parametrize("text", ["Да", "Ж", "мл", "ммоль/л", "УЗИ", "Общий анализ", "Слизь", "копий"])
 def test_dos_table_with_one_row_is_read(text: str) -> None:
     assert decoded(f"code;title\n17;{text}".encode("cp866")) == f"code;title\n17;{text}"
 
@@ -59,7 +71,9 @@ def test_typo_does_not_reject_a_file() -> None:
 
 
 @pytest.mark.parametrize("encoding", OTHER_ENCODINGS)
-@pytest.mark.parametrize("title", ["Общий анализ крови", "Холестерин общий", "Урология", "Свободно"])
+@pytest.mark.parametrize(
+    "title", ["Общий анализ крови", "Холестерин общий", "Урология", "Свободно", "Форма", "Ед/мг гемоглобина"]
+)
 def test_garbled_title_is_rejected(encoding: str, title: str) -> None:
     with pytest.raises(TableError, match="garbled") as error:
         decoded(f"code;title\n17;{title}\n".encode(encoding))

@@ -45,7 +45,7 @@ PAGES = (
 )
 ROLES = {"/links": "link-officer", "/links/erase": "link-officer", "/journal": "auditor", "/users": "admin"}
 ALLOWED_LATIN_WORDS = frozenset(
-    "medmost English CSV HTML XLSX JSON OID ECDSA Apprise Telegram HTTP FHIR Excel Enter Ctrl anna "
+    "medmost English CSV HTML XLSX XLS ODS JSON OID ECDSA Apprise Telegram HTTP FHIR Excel Enter Ctrl anna "
     "json viewer operator "
     "clerk senior link-officer admin security auditor doctor test PAUSED link".split()
 )

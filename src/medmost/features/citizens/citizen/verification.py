@@ -12,16 +12,17 @@ import structlog
 
 from medmost.domain.errors import Fatal, MedmostError, Transient, Unusable
 from medmost.domain.identity import IdentityVerdict, compare_with_consenter
-from medmost.domain.record import Side
+from medmost.domain.record import POLICY, Side
 from medmost.domain.routes import CARD_LOOKUP
 from medmost.domain.values import normalize
 from medmost.features.citizens.citizen.sign_in_failures import MISMATCH, MISSING_NAME, WRONG_NUMBER, Failure
 from medmost.features.citizens.links.matching import matches, matches_by_identity, person_of_holder, policy_at
 from medmost.store.history import incidents
-from medmost.store.records import links, patients
+from medmost.store.records import links, pairs, patients
 from medmost.store.transaction import Transaction
 from medmost.sync.engine.engine import Engine
 from medmost.sync.pairs.context import Context
+from medmost.sync.pairs.policy_identity import person_on
 from medmost.systems.gosuslugi.policy_holders import EsiaPolicyHolder, Policy
 from medmost.systems.http.repeats import without_repeats
 from medmost.translation import gettext as _
@@ -104,13 +105,36 @@ def _cause(
 
 
 async def _raise_if_unavailable(engine: Engine) -> None:
-    """Raise the error of a search that involves no card, if it shows that every search fails."""
+    """Raise the error of a search for another number, if it shows that every search fails."""
     try:
         await policy_at(engine.context, engine.database, engine.systems[Side.EMIAS], _UNASSIGNED_NUMBER)
-    except (Transient, Unusable):
+    except Unusable:
         raise
+    except Transient as error:  # a server may fail for unknown numbers only
+        if error.http_status is None or not await _finds_known_card(engine):
+            raise
     except Fatal:  # a server may deny access to unknown numbers only
         if Side.EMIAS in await engine.database.read(incidents.unavailable_systems):
             raise
     except MedmostError:
         return  # EMIAS has responded
+
+
+async def _finds_known_card(engine: Engine) -> bool:
+    """Return whether EMIAS responds to a search for the newest stored policy."""
+    context = engine.context
+
+    def known_number(tx: Transaction) -> str | None:
+        rows = context.load_pairs(tx, pairs.latest_ids(tx, POLICY, 1)).values()
+        person = next((person_on(context, row) for row in rows), None)
+        return person.policy_number if person else None
+
+    if not (number := await engine.database.read(known_number)):
+        return False
+    try:
+        await policy_at(context, engine.database, engine.systems[Side.EMIAS], number)
+    except Unusable:
+        raise
+    except MedmostError:
+        return False
+    return True

@@ -18,6 +18,7 @@ from medmost.store.channels.citizen_reports import Topic
 from medmost.store.channels.link_attempts import MAX_REJECTIONS
 from medmost.store.history import events, streaks
 from medmost.store.records import links, pairs
+from medmost.systems.error_mapping import server_error
 from medmost.systems.gosuslugi.login import EsiaAccount
 from medmost.systems.gosuslugi.policy_holders import EsiaPolicyHolder, Policy
 from support.memory.app import ManualClock, memory_env
@@ -351,6 +352,27 @@ async def test_errors_of_one_card_count_for_an_hour_in_every_process(site):
     await site.env.database.write(lambda tx: retention.purge(tx, category, site.clock.at))
     (row,) = await site.env.database.read(lambda tx: tx.execute("SELECT * FROM link_attempt").fetchall())
     assert row[2] > site.clock.at
+
+
+async def test_server_errors_cost_an_attempt_unless_a_known_card_fails_too(site):
+    await site.register(FIRST, ANNA)
+    find = site.env.emias.find
+    is_down = True
+
+    async def fail_unless_found(kind, **query):
+        if is_down or not (found := await find(kind, **query)):
+            raise server_error(Side.EMIAS, 500)
+        return found
+
+    site.env.emias.find = fail_unless_found
+    for number in (FIRST, SECOND) * MAX_REJECTIONS:
+        with pytest.raises(Transient):
+            await site.agree(session(holder(ZOYA, oid="2")), number)
+    is_down = False
+    for _ in range(MAX_REJECTIONS):
+        await site.fail(ZOYA, SECOND, "2")
+    with pytest.raises(Refused, match="MM-LINK-ATTEMPTS"):
+        await site.agree(session(holder(ZOYA, oid="2")), FIRST)
 
 
 @pytest.mark.parametrize("is_known_outage", [False, True])

@@ -157,14 +157,14 @@ def visible_rows(
         return [], []  # the link has changed since the page was requested
     visible = list[PairRow]()
     held = list[PairRow]()
-    for row in medical_rows(work, index):
+    for row in _medical_rows(work, index):
         decision = served_visibility(work, row, viewer=viewer)
         if not decision.is_concealed:
             (visible if decision.may_disclose else held).append(row)
     return visible, held
 
 
-def medical_rows(work: WorkingSet, patient: bytes) -> list[PairRow]:
+def _medical_rows(work: WorkingSet, patient: bytes) -> list[PairRow]:
     """Return the medical records under all of a patient's numbers, whether or not they may be disclosed."""
     kinds = personal_kinds(work.context)
     numbers = sorted(work.group(patient))

@@ -15,12 +15,13 @@ from medmost.features.citizens.citizen.policies import PolicyChoice
 from medmost.features.citizens.citizen.receipts import Receipt
 from medmost.features.citizens.links.matching import person_of_holder
 from medmost.features.federal.documents.visibility import portal_catalog
-from medmost.store.records import links
+from medmost.store.records import links, pair_queries
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.authorization import served_visibility
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.working_set import WorkingSet
+from medmost.sync.rereads.patient_links import personal_kinds
 
 _UNTRUE: Final = WRONG_COPY - RESTRICTING
 """A restricted record is true, and the citizen is not told about it."""
@@ -53,7 +54,7 @@ def misleading_copies(
     catalog = portal_catalog(tx, context)
     wrong = []
     listed = []
-    for row in history.medical_rows(work, links.patient_index(context.cipher, number)):
+    for row in _candidates(work, links.patient_index(context.cipher, number)):
         kind = context.declared_kind(row.pair.kind)
         is_outdated = shows_outdated_copy(row.pair, kind, row.state, row.behind)
         if not (is_outdated or history.is_shown_as_canceled(kind, row.pair)):
@@ -67,6 +68,14 @@ def misleading_copies(
         record.warning not in ("", "canceling") for record in history.describe(tx, context, listed)
     )
     return MisleadingCopies(sorted(wrong, key=lambda copy: copy.sent_at or 0.0, reverse=True), differing)
+
+
+def _candidates(work: WorkingSet, patient: bytes) -> list[PairRow]:
+    """Return the medical records that can mislead, without decrypting the rest of a long history."""
+    kinds = personal_kinds(work.context)
+    appointments = [kind for kind in kinds if work.context.declared_kind(kind).is_appointment]
+    ids = pair_queries.possibly_misleading(work.tx, sorted(work.group(patient)), appointments)
+    return [row for row in work.context.load_pairs(work.tx, ids).values() if row.pair.kind in kinds]
 
 
 def _own_number(choice: PolicyChoice, receipts: Iterable[Receipt]) -> str:

@@ -7,6 +7,7 @@ from collections.abc import AsyncIterator
 from dataclasses import dataclass
 from html import unescape
 from pathlib import Path
+from typing import Any
 
 import pytest
 from msgspec.structs import replace
@@ -20,6 +21,7 @@ from medmost.features.citizens.citizen.sessions import CitizenSession
 from medmost.features.records.pairs.release_service import release_pair
 from medmost.features.records.pairs.schemas import ReleasePair
 from medmost.store.channels.citizen_reports import Topic
+from medmost.store.records import pairs
 from support.console.server import Client, ConsoleEnv, console_env
 from support.documents import clinic as remd
 from support.fakes import fer_hub
@@ -149,6 +151,28 @@ async def test_reports_name_their_records_and_decided_ones_are_not_under_review(
         assert "12.11.2026 10:00" in (await operator.request("GET", "/tasks?cause=report"))[1].decode()
 
 
+async def test_main_page_decrypts_only_the_records_that_differ(
+    site: Site, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    backend = site.env.backend
+    await site.agree(0)
+    changed, *_ = [backend.emias.put("result", result(MOTHER, number)) for number in "123"]
+    await backend.synchronize()
+    backend.emias.edit("result", changed, title="Ферритин")
+    await backend.engine.poll_once(["result"])
+    loaded = set[str | None]()
+    by_ids = pairs.by_ids
+
+    def record(*args: Any) -> dict[int, pairs.PairRow]:
+        rows = by_ids(*args)
+        loaded.update(row.pair.emias.ref for row in rows.values() if row.pair.kind == "result")
+        return rows
+
+    monkeypatch.setattr(pairs, "by_ids", record)
+    assert "as canceled: 1." in await site.open()
+    assert loaded == {changed}
+
+
 @pytest.mark.parametrize("path", ["/link/policy", "/link/consent?at=x", "/link/report?at=0", "/link/receipt"])
 async def test_incomplete_address_gets_the_citizens_error_page(site: Site, path: str) -> None:
     assert "MM-LINK-FORM" in await site.open(path)
@@ -227,6 +251,9 @@ async def test_moved_fer_visit_stands_although_gosuslugi_shows_a_cancellation(tm
         (view,) = await listed(env)
         assert (view.state, view.remark, " 19:" in view.when) == ("moved", "Booked", True)
         assert view.warning.startswith("The visit stands")
+        pages = citizen_pages(env)
+        anna = session_of(env, fer_hub.ANNA)
+        assert [copies.differing for copies in await pages.misleading(anna, await pages.choices(anna))] == [1]
         env.emias.edit("visit", ref, status="CANCELLED")
         await remd.deliver(env)
         assert [(view.state, view.warning) for view in await listed(env)] == [("both", "")]

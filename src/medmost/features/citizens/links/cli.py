@@ -35,7 +35,7 @@ from medmost.translation import gettext as _
 app = typer.Typer()
 
 
-Values = Annotated[bool, typer.Option("--values", help="show policy numbers (personal data!)")]
+Values = Annotated[bool, typer.Option("--values", help="show policy numbers and consents (personal data!)")]
 
 
 @app.command("add")

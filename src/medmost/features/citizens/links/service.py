@@ -115,13 +115,18 @@ def _line(link: links.StoredLink, *, values: bool = False) -> Link:
 
 
 def paper_of(link: links.StoredLink, *, values: bool = False) -> PaperConsent | None:
-    """Return the link's current paper, if any. Without `values`, personal numbers in its text are masked."""
+    """Return the link's current paper, if any.
+
+    Its text may contain a name, so it needs `values`. Without them, only a consent officer sees it in the
+    console, with its personal numbers masked.
+    """
     consent = link.consent
     if consent.get("by") == "esia":
         return None
-    # The name of a scan often contains the patient's.
-    details = without_added_keys(consent) if values or viewer_may(Right.LINKS) else {}
-    text = wording(consent) or str(details.get("file") or " ".join(map(str, details.values())))
+    text = ""
+    if values or viewer_may(Right.LINKS):
+        details = without_added_keys(consent)
+        text = wording(consent) or str(details.get("file") or " ".join(map(str, details.values())))
     return PaperConsent(
         text=text if values else mask_user_text(text),
         signed_on=consent.get(SIGNING_DAY),

@@ -6,8 +6,6 @@ import asyncio
 from collections.abc import Callable
 from typing import Final
 
-from msgspec.structs import replace
-
 from medmost.app import App
 from medmost.domain.attribution import UNKNOWN_START, all_same
 from medmost.domain.errors import Fatal, Transient
@@ -33,8 +31,7 @@ from medmost.features.daily_work.patients.schemas import (
 from medmost.features.daily_work.status.collect import status
 from medmost.features.records.pairs.search import find_pair_ids
 from medmost.features.records.pairs.service import pair_lines
-from medmost.operations.rights import Right
-from medmost.operations.viewer import disclose, viewer_may
+from medmost.operations.viewer import disclose
 from medmost.store.records import backlog, cursors, links, number_assignments, pairs, patients
 from medmost.store.records.links import StoredLink
 from medmost.store.records.pairs import PairRow
@@ -72,7 +69,6 @@ async def show_patient(app: App, request: ShowPatient) -> Patient:
     sync_status = await status(app.engine)
     kinds = personal_kinds(context)
     display: Callable[[str], str] = str if request.values else masked
-    has_text = request.values or viewer_may(Right.LINKS)
 
     def read(tx: Transaction) -> Patient:
         work = WorkingSet(tx, context)
@@ -100,7 +96,7 @@ async def show_patient(app: App, request: ShowPatient) -> Patient:
             name=_names(people),
             birth_dates=sorted({person.birth_date for person in people if person.birth_date}),
             obstacle=obstacle,
-            links=[_link(work, link, display, has_text=has_text) for link in reversed(history)],
+            links=[_link(work, link, display, values=request.values) for link in reversed(history)],
             numbers=_periods(tx, app, policies, history, display),
             policies=pair_lines(tx, app, policies, request.values),
             records=records,
@@ -179,10 +175,7 @@ def _obstacle(work: WorkingSet, number: bytes, history: list[StoredLink]) -> Exp
     return explanation(_BY_LINK_STATE[history[-1].state], history[-1].revoked_at or history[-1].created_at)
 
 
-def _link(
-    work: WorkingSet, link: StoredLink, display: Callable[[str], str], *, has_text: bool
-) -> PatientLink:
-    paper = paper_of(link)
+def _link(work: WorkingSet, link: StoredLink, display: Callable[[str], str], *, values: bool) -> PatientLink:
     return PatientLink(
         id=link.id,
         state="suspended" if link.suspension and link.state == "active" else link.state,
@@ -192,7 +185,7 @@ def _link(
         ended_at=link.revoked_at,
         reason=Message.of(link.suspension).as_dict() if link.suspension else link.rejection,
         differing=differing_attributes(work.tx, work.context, link),
-        paper=replace(paper, text="") if paper and not has_text else paper,
+        paper=paper_of(link, values=values),
     )
 
 

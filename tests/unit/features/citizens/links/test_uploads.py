@@ -101,6 +101,17 @@ async def test_preview_names_the_links_that_the_list_suspends(officer: Officer) 
     assert await officer.links() == [("1001", "suspended"), ("1002", "active")]
 
 
+async def test_withdrawal_or_erasure_after_the_preview_prevails(officer: Officer) -> None:
+    lines = [line(number, f"№ {number} от 01.02.2026") for number in (1, 2, 3)]
+    await officer.decide(await officer.upload(lines[0]))
+    preview = await officer.upload(*lines)
+    assert counts(preview) == [2, 1, 0]
+    await officer.env.operate("link.revoke", id=1)
+    await officer.env.operate("person.erase", policy=f"77{2:014}")
+    assert re.findall(r'data-rejected="MM-LINK-(\w+)', await officer.decide(preview)) == ["WITHDRAWN"] * 2
+    assert await officer.links() == [("1001", "revoked"), ("1003", "active")]
+
+
 async def test_replaced_discarded_or_expired_list_is_not_imported(
     officer: Officer, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -173,11 +184,13 @@ async def test_links_show_the_papers_text_and_last_day(officer: Officer) -> None
     text = "№ 3 от 01.02.2026 на 2 года"
     await officer.decide(await officer.upload(line(1, text)))
     (link,) = (await officer.env.operate("link.list"))[1]
+    (with_values,) = (await officer.env.operate("link.list", values=True))[1]
+    assert (link["paper"]["text"], with_values["paper"]["text"]) == ("", text)
     last_day = link["paper"]["last_day"]
     assert last_day.startswith("2028-0")
     listing = await officer.open("/links")
     patient = re.findall(r'href="(/patients/\d+)"', listing)[0]
-    exported = str((await officer.env.operate("export", what="links"))[1])
+    exported = await officer.post("/exports/links", {"format": "csv"})
     for page in (listing, await officer.open(patient), exported):
         assert (text in page, last_day in page) == (True, True)
     async with officer.env.browser("viewer") as viewer:

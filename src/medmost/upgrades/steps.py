@@ -11,6 +11,7 @@ from medmost.store.transaction import Transaction
 from medmost.sync.pairs import clinics
 from medmost.sync.pairs.context import Context
 from medmost.upgrades import (
+    acknowledgments,
     episodes,
     held_pairs,
     indexes,
@@ -44,6 +45,7 @@ STEPS: Final = (
     Step("upgrade.missing_values", held_pairs.adopt_missing_values, delays_start=True),
     Step("upgrade.rejections", held_pairs.reopen_rejections, delays_start=True),
     Step("upgrade.episodes", episodes.store_time, delays_start=True),
+    Step("upgrade.acknowledgments", acknowledgments.convert, delays_start=True),
     Step("upgrade.links", held_pairs.review_unchecked_links),
     Step("upgrade.quarantine", held_pairs.reread_quarantined),
     Step("upgrade.different_records", held_pairs.release_different_records),

@@ -21,6 +21,7 @@ from medmost.operations.progress import Progress, no_progress
 from medmost.operations.viewer import VIEWER, Viewer, viewed_by
 from medmost.store.database import Reader, reading_on
 from medmost.store.history import record_views
+from medmost.store.repeated_reads import sharing_reads
 from medmost.store.transaction import Transaction
 from medmost.systems.http.repeats import without_repeats
 
@@ -70,8 +71,12 @@ async def effects(app: App, requests: Sequence[WriteOperation[Any]]) -> list[Eff
         except Fatal:
             return None
 
+    def read(tx: Transaction) -> list[Effect | None]:
+        shared = sharing_reads(tx)  # the choices of a page mostly depend on the same rows
+        return [effect_of(shared, request) for request in requests]
+
     with reading_on(Reader.OPERATIONS):
-        return await app.database.read(lambda tx: [effect_of(tx, request) for request in requests])
+        return await app.database.read(read)
 
 
 async def run(app: App, request: Request[ResponseT], progress: Progress = no_progress) -> ResponseT:

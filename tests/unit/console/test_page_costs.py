@@ -19,6 +19,7 @@ from medmost.crypto.cipher import Cipher
 from medmost.domain.read_purposes import WEBHOOK
 from medmost.domain.record import Side
 from medmost.store.backends.postgresql import PostgresqlDatabase
+from medmost.store.controls import safety_stops
 from medmost.sync.inbound.ingest import ingest_mapped
 from support import query_plans
 from support.console.server import Client, ConsoleEnv, console_env
@@ -114,3 +115,23 @@ async def test_page_costs_do_not_grow_with_the_held_records(
         assert 0 < statements <= MAX_STATEMENTS
         assert decryptions <= MAX_DECRYPTIONS
     assert large["/tasks"][1] == 0 < large["/tasks?cause=held"][1]
+
+
+async def test_stage_choices_share_their_reads(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    statements = list[str]()
+    execute = query_plans._Recording.execute
+
+    def recorded(tx: Any, query: str, *values: Any) -> Any:
+        statements.append(query)
+        return execute(tx, query, *values)
+
+    monkeypatch.setattr(query_plans._Recording, "execute", recorded)
+    async with console_env(tmp_path) as env, env.browser("senior") as client:
+        await env.operate("stage.set", kind="policy", stage="double-entry")
+        await env.backend.database.write(
+            lambda tx: safety_stops.hold(tx, "MM-BRAKE-CHANGES", system="emias", kind="result", at=0)
+        )
+        query_plans.record(env.backend.database)
+        assert (await client.request("GET", "/stages"))[0] == 200
+    assert len(statements) <= MAX_STATEMENTS
+    assert sum("FROM delivery JOIN pair" in query for query in statements) == 1  # the held deletions

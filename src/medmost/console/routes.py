@@ -37,9 +37,6 @@ from medmost.features.setup.checks import schemas as checks
 from medmost.web.params import After, OneKind, ShortText
 from medmost.web.route_factory import route
 
-ProposalIds = Annotated[
-    str | None, QueryParameter(max_length=500, description="The IDs of the proposals, separated by spaces")
-]
 CorrelationId = Annotated[
     str | None,
     QueryParameter(
@@ -208,7 +205,7 @@ ROUTES: Final = (
     route("GET /api/v1/stages", stages.ShowStages, "settings"),
     route("PUT /api/v1/stages/{kind:str}", stages.SetStage, "settings", body=("stage",)),
     route("POST /api/v1/stages/{kind:str}/approve", stages.ApproveStage, "settings",
-          query={"seen": ProposalIds}),
+          body=("seen",), needs_body=False),
     route("POST /api/v1/stages/{kind:str}/cancel", stages.CancelTrial, "settings"),
     route("POST /api/v1/stages/{kind:str}/restart", stages.RestartTrial, "settings"),
     route("POST /api/v1/pause", stages.SetPause, "settings", body=("paused", "kind", "reason", "minutes")),

@@ -30,6 +30,7 @@ def route(
     tag: str,
     *,
     body: Sequence[str] = (),
+    needs_body: bool = True,
     query: Mapping[str, Any] = MappingProxyType({}),
     by_user: Mapping[str, Callable[[SignedInUser], Any]] = MappingProxyType({}),
     status: int = 200,
@@ -43,6 +44,7 @@ def route(
     Args:
         endpoint: The HTTP method and path, separated by a space.
         body: Fields that are read from the JSON body.
+        needs_body: Whether a request without a body is rejected.
         query: Query parameters and their types. Add a trailing underscore to a name that Litestar reserves.
             It is stripped to get the field name.
         by_user: Functions that compute fields from the current user. A result overrides the query parameter
@@ -53,7 +55,8 @@ def route(
         name: _PATH_PARAMETER_TYPES[kind] for name, kind in re.findall(r"{(\w+):(\w+)}", path)
     } | dict(query)
     if body:
-        parameters["data"] = JSONBody[_body_type(operation, body)]  # type: ignore[misc]  # type created at runtime
+        data_type = _body_type(operation, body) if needs_body else _body_type(operation, body) | None
+        parameters["data"] = JSONBody[data_type]  # type: ignore[misc,valid-type]  # type created at runtime
 
     async def execute(
         request: WebRequest, ports: ConsolePorts, data: Struct | None = None, **arguments: Any
@@ -69,15 +72,14 @@ def route(
     result_type = operation.response_type()
     execute.__name__ = operation.__name__
     execute.__annotations__ = {"request": WebRequest, "ports": Ports, **parameters, "return": result_type}
-    defaults = {info.name: info.default for info in structs.fields(operation)}
+    field_defaults = {info.name: info.default for info in structs.fields(operation)}
+    defaults = {name: field_defaults[name.rstrip("_")] for name in query}
+    if not needs_body:
+        defaults["data"] = None
     execute.__signature__ = Signature(  # type: ignore[attr-defined]  # Litestar inspects this signature
         [Parameter(name, Parameter.KEYWORD_ONLY) for name in ("request", "ports")]
         + [
-            Parameter(
-                name,
-                Parameter.KEYWORD_ONLY,
-                default=defaults[name.rstrip("_")] if name in query else Parameter.empty,
-            )
+            Parameter(name, Parameter.KEYWORD_ONLY, default=defaults.get(name, Parameter.empty))
             for name in parameters
         ]
     )

@@ -48,8 +48,10 @@ async def test_api_approves_only_the_stages_with_these_ids(env: ConsoleEnv) -> N
     current = await propose("result", "full")
     async with env.browser("senior") as senior:
         path = "/api/v1/stages/all/approve"
-        assert (await senior.request("POST", path, params={"seen": outdated}))[0] == 409
-        approved = await senior.request("POST", path, params={"seen": current})
+        assert (await senior.request("POST", path, {"seen": outdated}))[0] == 409
+        approved = await senior.request("POST", path, {"seen": current})
+        await env.operate("stage.set", kind="policy", stage="full")
+        assert await senior.request("POST", path) == (200, {"policy": "full"})
     assert approved == (200, {"policy": "roll-out:1", "result": "full"})
 
 

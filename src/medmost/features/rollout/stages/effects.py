@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from typing import Final
 
 from medmost.app import App
+from medmost.domain.rollout.stages import trial_of
 from medmost.features.common.service import kind_heading
 from medmost.features.rollout.stages.transitions import StageChange
 from medmost.features.rollout.stages.warnings import stage_warnings
@@ -68,6 +69,11 @@ def _lost_work(change: StageChange) -> Iterator[tuple[str, Message]]:
         )
     elif change.sets_stage and change.cancels:
         yield f"trial {change.trial.round}", _("{kind}: cancels the trial without meeting its criteria.")
+    elif change.sets_stage and change.current == trial_of(change.kind) and not change.stage.share:
+        yield (
+            f"round {change.trial.round}",
+            _("{kind}: interrupts the trial. If you return to it, its comparisons so far no longer count."),
+        )
 
 
 def _ended_stops(change: StageChange, kind: Message) -> Iterator[Loss]:

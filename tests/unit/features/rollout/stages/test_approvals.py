@@ -9,6 +9,8 @@ import pytest
 
 from medmost.config.settings import GateSettings
 from medmost.domain.errors import Fatal
+from medmost.features.rollout.stages.schemas import SetStage
+from medmost.handlers import effects
 from medmost.store.controls import safety_stops, trials
 from support.console.server import ConsoleEnv, console_env
 
@@ -35,6 +37,19 @@ async def test_unchanged_stage_keeps_the_trial_and_the_safety_stop(env: ConsoleE
     assert await database.read(safety_stops.active)
     with pytest.raises(Fatal, match="no trial to restart"):
         await env.operate("stage.restart", kind="result")
+
+
+@pytest.mark.parametrize("stage", ["stopped", "observe"])
+async def test_leaving_a_trial_asks(env: ConsoleEnv, stage: str) -> None:
+    leave = SetStage("policy", stage)
+    await env.operate("stage.set", kind="policy", stage="double-entry")
+    (effect,) = await effects(env.app, [leave])
+    assert effect
+    assert ["interrupts the trial" in loss.text.en for loss in effect.losses] == [True]
+    await env.operate("stage.set", kind="policy", stage="stopped" if stage == "observe" else "observe")
+    (effect,) = await effects(env.app, [leave])
+    assert effect
+    assert not effect.asks
 
 
 async def test_api_approves_only_the_stages_with_these_ids(env: ConsoleEnv) -> None:

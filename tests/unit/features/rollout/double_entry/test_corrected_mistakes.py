@@ -10,6 +10,9 @@ import pytest
 
 from medmost.domain.record import Side
 from medmost.features.reconciliation.audit import sliced
+from medmost.features.rollout.double_entry.schemas import JudgeEntries
+from medmost.handlers import effects
+from medmost.store.controls import stages
 from support.console.actions import open_page
 from support.console.front_desk import FrontDesk, front_desk, slot
 from support.memory.visits import ANNA
@@ -72,3 +75,19 @@ async def test_pages_lead_to_the_comparisons_that_prevent_a_cancellation(desk: F
     assert (await links("/entries?verdict=medmost"))["Staff errors in EMIAS: 1"] == "/entries?verdict=emias"
     assert await links("/stages") == {}
     assert (await desk.server.operate("stage.show"))[1]["visit"]["can_cancel_trial"]
+
+
+async def test_blaming_medmost_asks_only_during_the_rollout(desk: FrontDesk) -> None:
+    await desk.book(Side.GOSUSLUGI, comment="первый")
+    await desk.book(Side.EMIAS, comment="второй")
+    await desk.expire_grace_period()
+    (comparison,) = await desk.comparisons()
+
+    async def asking() -> list[str]:
+        requests = [JudgeEntries([comparison.id], verdict) for verdict in ("medmost", "emias")]
+        found = await effects(desk.server.app, requests)
+        return [request.verdict for request, effect in zip(requests, found, strict=True) if effect.asks]
+
+    assert await asking() == []
+    await desk.env.database.write(lambda tx: stages.set_stage(tx, "visit", "roll-out:1"))
+    assert await asking() == ["medmost"]

@@ -98,3 +98,12 @@ async def test_api_approves_only_the_connection_with_this_id(env: ConsoleEnv) ->
             body = {"clinics": ["others"], "seen": id_}
             assert (await senior.request("POST", "/api/v1/clinics/connect", body))[0] == status
     assert (await env.operate("clinics.proposals"))[1] == []
+
+
+async def test_outdated_page_extends_a_pause_but_never_shortens_it(env: ConsoleEnv) -> None:
+    await env.operate("pause", paused=True, kind="policy", minutes=60, reason="first")
+    async with env.browser("senior") as senior:
+        for minutes, reason in (("30", "first"), ("120", "120"), ("", "endless"), ("240", "endless")):
+            form = {"act": "pause", "minutes": minutes, "reason": minutes or "endless"}
+            await senior.request("POST", "/stages/policy/pause", data=form)
+            assert (await env.operate("stage.show"))[1]["policy"]["pause"]["reason"] == reason

@@ -67,6 +67,9 @@ class Selection(NamedTuple):
             values += [f"% {self.safety_stop.id} %", f"% {DELETES}%"]
         if self.safety_stop is None or not self.safety_stop.change_type:
             return query, values
+        if self.safety_stop.holds_until is not None:
+            query += " AND delivery.first_at <= ?"
+            values.append(self.safety_stop.holds_until)
         clinics = self.safety_stop.held_clinics
         query += " AND delivery.triggers LIKE ?"
         query += f" AND delivery.clinic IN ({','.join('?' * len(clinics))})" if clinics else ""
@@ -90,6 +93,12 @@ def count_by_target(tx: Transaction, selection: Selection) -> dict[tuple[str, st
     held, values = selection.sql()
     query = f"SELECT delivery.side, delivery.kind, COUNT(*) {held} GROUP BY delivery.side, delivery.kind"
     return {(side, kind): int(number) for side, kind, number in tx.execute(query, values)}
+
+
+def last_queued_at(tx: Transaction, selection: Selection) -> float:
+    """Return when the newest of the selected deliveries was queued, or 0 if there is none."""
+    held, values = selection.sql()
+    return float(tx.execute(f"SELECT MAX(delivery.first_at) {held}", values).fetchone()[0] or 0)
 
 
 def page(tx: Transaction, selection: Selection, after: int, pairs: int) -> list[HeldDelivery]:

@@ -326,6 +326,7 @@ safety_stop = Table(
     Column("open_kinds", String, nullable=False, server_default=""),
     Column("suspect", String, nullable=False, server_default=""),  # deletes or changes; empty: every write
     Column("clinics", String, nullable=False, server_default="[]"),  # JSON; empty: all clinics
+    Column("holds_until", Float),  # after a release: it holds only the deliveries queued until then
     Index("brake_standing", "code", "system", "kind", unique=True, **where("released_at is null")),
 )
 

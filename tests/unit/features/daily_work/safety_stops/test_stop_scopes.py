@@ -168,6 +168,40 @@ async def test_deletion_cannot_pass_a_stop_clinic_by_clinic(city: City, batch: i
     assert (city.booked(), await city.stops()) == (63 - passed, [("deletes", [])])
 
 
+async def _release_during(city: City, *deleted: str) -> None:
+    """Open the stop's page, let the clinics delete more visits, and release what the page lists."""
+    (stop,) = await run(city.app, ListSafetyStops())
+    page = await run(city.app, ShowSafetyStop(id=stop.id))
+    await city.delete(*deleted)
+    await run(city.app, ReleaseSafetyStops(ids=[stop.id], as_of=page.as_of))
+
+
+@pytest.mark.parametrize("city", ["sqlite", "postgresql"], indirect=True)
+async def test_stop_ends_although_traffic_continues(city: City) -> None:
+    (refs,) = await city.fill(clinics=1, each=10)
+    await city.delete(*refs[:7])
+    await _release_during(city, refs[7])
+    await city.sync()
+    assert city.booked() == 3, "the unseen deletion is held"
+    await city.delete(refs[8])
+    assert city.booked() == 2, "a deletion after the release is sent"
+    await _release_during(city, refs[9])
+    assert (city.booked(), await city.stops()) == (0, [])
+
+
+async def test_released_stop_counts_anew_and_keeps_its_clinics(city: City) -> None:
+    ill, *others = await city.fill(clinics=8, each=13)
+    await city.delete(*(refs[0] for refs in others))
+    await _release_during(city, others[0][1])
+    await city.delete(*ill[:ALLOWED])
+    clock = city.env.context.clock
+    clock.skipped_seconds += MIN_PERIOD_SECONDS + 1
+    await city.delete(others[1][1])
+    assert city.booked() == 104 - 7 - ALLOWED - 1, "the counts of two periods do not add up"
+    await city.delete(*ill[ALLOWED:])
+    assert (city.booked(0), city.booked(1), await city.stops()) == (7, 12, [("deletes", [])])
+
+
 async def test_deletes_without_a_write_do_not_count(city: City) -> None:
     refs = [city.new_visit(Side.EMIAS, 0, "7700000000000008") for _ in range(9)]  # the patient is not linked
     await city.sync()

@@ -72,7 +72,31 @@ async def test_shortcut_opens_the_warning_of_a_deletion(tmp_path: Path, browser:
         await page.keyboard.press("1")
         dialog = page.get_by_role("dialog")
         await expect(dialog).to_contain_text("Удаляет записи в системе «ЕМИАС»")
+        await page.evaluate("document.addEventListener('submit', () => { window.submitted = true; })")
+        await page.keyboard.press("1")
+        await page.keyboard.press("Control+Enter")
+        assert not await page.evaluate("window.submitted"), "a repeated shortcut has confirmed the deletion"
         assert (await server.operate("conflicts.page"))[1]["count"] == 1
         await dialog.get_by_role("button", name="Выбрать: Госуслуги").click()
         await expect(page.locator("tr[data-conflict]").get_by_role("status")).to_be_visible()
         assert (backend.emias.refs("policy"), browser.errors) == ([], [])
+
+
+async def test_enter_does_not_run_another_action_than_the_open_dialog(
+    tmp_path: Path, browser: MonitoredBrowser
+) -> None:
+    async with console_env(tmp_path) as server, aclosing(browser):
+        await server.create_conflicts(1)
+        await server.operate("conflicts.resolve", id=1, field="last_name", value="Стрижова")
+        page = await browser.page(viewport={"width": 1280, "height": 900})
+        token = await server.console.state.auth.sign_in("operator", PASSWORD)
+        await page.context.add_cookies([{"name": "medmost", "value": token, "url": server.url}])
+        await page.goto(f"{server.url}/conflicts/1")
+
+        await page.get_by_role("button", name="ЕМИАС: Ежова").click()
+        await page.get_by_label("Основание").press("Enter")
+        await expect(page.get_by_role("dialog").get_by_role("button", name="ЕМИАС: Ежова")).to_be_focused()
+        async with page.expect_navigation():
+            await page.keyboard.press("Enter")
+        emias = server.backend.emias
+        assert [emias.doc("policy", ref)["lastName"] for ref in emias.refs("policy")] == ["Ежова"]

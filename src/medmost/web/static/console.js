@@ -67,13 +67,16 @@
   });
 
   // Enter or a shortcut can select a button inside a closed dialog. Open the dialog instead, because it has a warning.
+  // While a dialog is open, only its own button submits the form, because the others do something else.
   document.addEventListener("submit", (event) => {
     const submitter = event.submitter ?? event.target.querySelector("button:not([type=button])");
-    const dialog = submitter?.closest(".popover-dialog:not(:popover-open)");
-    if (!dialog || event.target.querySelector(":popover-open")) return;
+    const openDialog = event.target.querySelector(".popover-dialog:popover-open");
+    const dialog = openDialog ?? submitter?.closest(".popover-dialog:not(:popover-open)");
+    if (!dialog || openDialog?.contains(event.submitter)) return;
     event.preventDefault();
     event.stopPropagation();
-    dialog.showPopover();
+    if (openDialog) openDialog.querySelector("button:not([type=button])").focus();
+    else dialog.showPopover();
   }, true);
 
   // Remove a temporary element, such as an undo button, when it expires.
@@ -119,6 +122,13 @@
     const row = focusedRow() ?? rows.find((candidate) => decisionButtons(candidate).length);
     const button = decisionButtons(row)[number - 1];
     if (!button) return false;
+    // A shortcut never confirms a warning, because it is often pressed repeatedly.
+    const dialog = button.closest(".popover-dialog");
+    if (dialog) {
+      row.querySelector(`[popovertarget="${dialog.id}"]`).focus();
+      dialog.showPopover();
+      return true;
+    }
     const index = rows.indexOf(row);
     button.click();
     (links[index + 1] ?? links[index]).focus();

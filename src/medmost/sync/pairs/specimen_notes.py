@@ -33,6 +33,12 @@ def track_hidden_notes(context: Context, pair: Pair, observation: Observation) -
         pair.has_unseen_note |= has_new_hidden_note(earlier.shared_notes, statement.shared_notes)
 
 
+def hidden_note_digests(context: Context, pair: Pair) -> list[bytes]:
+    """Return the digests of a result's hidden notes as they were last read."""
+    stated = context.marks(pair.kind).statement(pair.emias.doc) or pair.shown
+    return sorted(stated.shared_notes.hidden) if stated and stated.shared_notes else []
+
+
 def end_unseen_note(pair: Pair, kind: Kind) -> None:
     """Remove a result from its task if the citizen no longer has its findings."""
     if pair.has_unseen_note:

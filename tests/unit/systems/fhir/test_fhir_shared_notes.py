@@ -9,7 +9,8 @@ import pytest
 from medmost.domain.specimen_defects import DefectVocabulary, Role
 from medmost.domain.states import DocumentState, Hold
 from medmost.features.daily_work.tasks.schemas import AcceptRecords, ListTasks
-from medmost.features.daily_work.tasks.service import accept_records, list_tasks
+from medmost.features.daily_work.tasks.service import accept_effect, accept_records, list_tasks
+from medmost.operations.effects import Unconfirmed
 from medmost.store.channels import documents
 from medmost.sync.commit import finish
 from medmost.sync.pairs.replan import replan
@@ -114,6 +115,22 @@ async def test_task_stays_when_the_result_is_read_again(tmp_path) -> None:
             clinic.put(change)
             await verify(clinic, app, "result")
             assert [task.cause for task in await tasks(app, tmp_path)] == ["unseen_note"]
+
+
+async def test_outdated_page_does_not_dismiss_a_second_note(tmp_path) -> None:
+    async with published(tmp_path) as (clinic, app):
+        clinic.put(tube(COURIER))
+        await verify(clinic, app, "result")
+        (task,) = await tasks(app, tmp_path)
+        console, request = app_of(app, tmp_path), AcceptRecords([], "", task.id)
+        effect = await app.database.read(lambda tx: accept_effect(tx, console, request))
+        request.seen = effect.digest
+        await verify(clinic, app, "result")
+        assert await app.database.read(lambda tx: accept_effect(tx, console, request)) == effect
+        clinic.put(tube("Отправлен в архив"))
+        await verify(clinic, app, "result")
+        with pytest.raises(Unconfirmed):
+            await accept_records(console, request)
 
 
 async def test_dismissed_task_returns_only_with_another_change(tmp_path) -> None:

@@ -60,6 +60,7 @@ from medmost.store.transaction import Transaction, lock_exclusive
 from medmost.sync.commit import finish
 from medmost.sync.engine.repeated_sentences import RepeatedSentences, text_and_clinic
 from medmost.sync.identity import releases
+from medmost.sync.pairs.specimen_notes import hidden_note_digests
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.sync.rereads.patient_links import personal_kinds
 from medmost.translation import Message
@@ -303,13 +304,15 @@ def _end_of_wait(app: App, day: str) -> float | None:
 
 
 def accept_effect(tx: Transaction, app: App, request: AcceptRecords) -> Effect:
-    return _effect_on(tx, _acceptable(tx, app, request))
+    return _effect_on(tx, app, _acceptable(tx, app, request))
 
 
-def _effect_on(tx: Transaction, items: Sequence[task_notes.ItemKey]) -> Effect:
-    """Name the items with their versions in the clinic's system, because a note may change again."""
+def _effect_on(tx: Transaction, app: App, items: Sequence[task_notes.ItemKey]) -> Effect:
+    """Name the items with their versions, and their hidden notes, which change without a new version."""
     versions = store.source_versions(tx, [key[0] for key in items])
-    return Effect(tuple(f"{key} {versions.get(key[0])}" for key in items))
+    noted = pairs.by_ids(tx, app.context.cipher, [key[0] for key in items if key[1] == UNSEEN_NOTE])
+    notes = {id_: hidden_note_digests(app.context, row.pair) for id_, row in noted.items()}
+    return Effect(tuple(f"{key} {versions.get(key[0])} {notes.get(key[0])}" for key in items))
 
 
 def _acceptable(tx: Transaction, app: App, request: AcceptRecords) -> list[task_notes.ItemKey]:
@@ -337,7 +340,7 @@ async def accept_records(app: App, request: AcceptRecords) -> int:
         if request.seen is not None:
             groups = [items] if request.task or not items else [[key] for key in items]
             for group in groups:  # each selected row has its own digest
-                request.confirm(_effect_on(tx, group))
+                request.confirm(_effect_on(tx, app, group))
             if not items:
                 return 0
         elif request.task and len(items) != request.count:

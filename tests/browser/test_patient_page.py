@@ -105,7 +105,7 @@ async def test_first_page_after_a_search_names_the_cause(tmp_path: Path, browser
         await officer.locator("main").get_by_role("link", name="Consents").click()
         await officer.get_by_role("button", name="Withdraw: ").click()
         await officer.get_by_label("Reason, without names").fill("Written request")
-        await officer.get_by_role("button", name="Withdraw", exact=True).click()
+        await officer.get_by_role("dialog").get_by_role("button", name="Withdraw: ").click()
         await officer.wait_for_url("**/links?said=revoked")
         await search(page, THIRD, "consent was withdrawn")
 

@@ -38,7 +38,7 @@ from medmost.i18n.journal_entries import action_name, actor_name, format_entry
 from medmost.i18n.labels import Choices, Label, translate_label
 from medmost.i18n.names import Lang, Titles, duration, kind_name, system_name
 from medmost.operations.conditions import Conditions
-from medmost.operations.effects import ASK, Unconfirmed
+from medmost.operations.effects import ASK, Effect, Unconfirmed
 from medmost.translation import Domain, Message
 from medmost.web.banners import banners
 from medmost.web.confirmations import describe_confirmation
@@ -134,6 +134,7 @@ def _environment(titles: tuple[tuple[str, Message], ...] = ()) -> jinja2.Environ
     environment.globals["effect_warnings"] = partial(effect_warnings, titles=dict(titles))
     environment.globals["describe_confirmation"] = partial(describe_confirmation, titles=dict(titles))
     environment.globals["ASK"] = ASK
+    environment.globals["UNCHECKED"] = Effect()  # for the form of an action that is never refused as outdated
     return environment
 
 

@@ -30,8 +30,7 @@ def test_every_route_has_a_case_or_an_exemption() -> None:
     }
     tested = {case.route for case in CASES}
     exempt = {route for area in AREAS for route, reason in area.EXEMPT.items() if reason}
-    pending = {route for area in AREAS for route in getattr(area, "PENDING", ())}
-    assert routes == tested | exempt | pending
+    assert routes == tested | exempt
     assert not tested & exempt
 
 

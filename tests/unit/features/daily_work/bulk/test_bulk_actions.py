@@ -8,7 +8,9 @@ from pathlib import Path
 import pytest
 
 from medmost.domain.errors import Fatal
+from medmost.domain.record import Side
 from support.console.server import ConsoleEnv, console_env
+from support.memory.samples import POLICY_NUMBER, document
 
 pytestmark = pytest.mark.slow
 
@@ -61,3 +63,24 @@ async def test_withdrawn_proposal_cannot_be_approved(env: ConsoleEnv) -> None:
         await env.operate("bulk.approve", id=proposal["id"], actor="senior")
     assert raised.value.code == "MM-BULK-OVER"
     assert (await env.operate("conflicts.page"))[1]["count"] >= proposal["number"]
+
+
+async def test_discard_skips_a_delivery_that_would_now_withdraw_a_copy(tmp_path: Path) -> None:
+    async with console_env(tmp_path) as env:
+        backend = env.backend
+
+        async def fail() -> None:
+            await backend.engine.poll_once(["result"])
+            await backend.database.write(lambda tx: tx.execute("UPDATE delivery SET state = 'dead'"))
+
+        await backend.link(POLICY_NUMBER)
+        ref = backend.emias.put("result", document("result", Side.EMIAS))
+        await fail()
+        _, proposal = await env.operate("bulk.propose", act="dead.drop", actor="anna")
+        (id_,) = (line["id"] for line in proposal["lines"])
+        await env.operate("dead.retry", ids=[id_])
+        backend.emias.put("result", document("result", Side.EMIAS, conclusion="Исправлено"), ref)
+        await fail()
+        async with env.browser("senior") as client:
+            _, approved = await client.request("POST", f"/api/v1/bulk/{proposal['id']}/approve")
+        assert approved["result"]["skipped"] == [{"id": id_, "code": "MM-ACTION-STALE"}]

@@ -47,7 +47,8 @@ async def test_api_returns_all_links_or_one_page(tmp_path: Path, monkeypatch: py
         assert (await client.request("GET", "/api/v1/links?limit=7"))[1] == rows[:7]
         assert (await client.request("GET", "/api/v1/links?after=5&limit=7"))[1] == rows[5:12]
         assert (await client.request("GET", "/api/v1/links?limit=0"))[0] == 400
-        assert (await env.operate("link.list"))[1] == rows
+        without_text = [row | {"paper": row["paper"] | {"text": ""}} for row in rows]
+        assert (await env.operate("link.list"))[1] == without_text
         # Read in one batch, in several batches, and in batches that divide the list exactly.
         for part in (500, 50, COUNT, COUNT // 2):
             monkeypatch.setattr(links_api, "_PART", part)

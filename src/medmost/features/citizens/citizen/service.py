@@ -38,7 +38,13 @@ from medmost.features.citizens.citizen.policies import (
 from medmost.features.citizens.citizen.receipts import Receipt, receipts_of
 from medmost.features.citizens.citizen.reports_service import OwnReport
 from medmost.features.citizens.citizen.sessions import Action, CitizenSession, CitizenSessions
-from medmost.features.citizens.citizen.sign_in_failures import ABANDONED, LINK_ROUTES, Failure, SignInMonitor
+from medmost.features.citizens.citizen.sign_in_failures import (
+    ABANDONED,
+    LINK_ROUTES,
+    NO_CONSENT_TEXT,
+    Failure,
+    SignInMonitor,
+)
 from medmost.features.citizens.citizen.verification import is_linked_to_other_person, verify
 from medmost.features.citizens.links import families
 from medmost.features.citizens.links.consent_terms import (
@@ -215,6 +221,17 @@ class CitizenService:
             return [misleading_copies(tx, self._context, choice, receipts) for choice in choices]
 
         return await self._database.read(read)
+
+    async def offer_consent(self, session: CitizenSession, lang: Lang) -> ConsentDocument:
+        """Return the text for the consent page. Without it nobody can link, so a failure is counted."""
+        try:
+            document = self.document(lang)
+        except Refused as error:
+            failure = Failure.of(NO_CONSENT_TEXT, error)
+            await self._sign_ins.record_failure(failure, _account(session), session.browser)
+            raise
+        await self._sign_ins.record_success(NO_CONSENT_TEXT)
+        return document
 
     def document(self, lang: Lang) -> ConsentDocument:
         # A consent must name the data controller. Existing consents can still be withdrawn without one.

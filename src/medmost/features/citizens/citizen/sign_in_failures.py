@@ -33,11 +33,14 @@ MISMATCH: Final = replace(SIGN_IN, address="mismatch")
 """A card that may be the citizen's, but differs from the account or lacks a detail."""
 WRONG_NUMBER: Final = replace(SIGN_IN, address="number")
 """A well-formed number that has no card in force, or another person's."""
+NO_CONSENT_TEXT: Final = replace(SIGN_IN, address="consent")
+"""A consent page that cannot be shown, for example after a faulty edit of its template."""
 LINK_ROUTES: Final = (MISSING_NAME, CARD_LOOKUP, MISMATCH, WRONG_NUMBER)
 MIN_CITIZENS: Final = {
     SIGN_IN: 3,
     MISSING_NAME: 3,
     CARD_LOOKUP: 3,
+    NO_CONSENT_TEXT: 3,
     MISMATCH: 5,
     ABANDONED: 10,
     WRONG_NUMBER: 10,

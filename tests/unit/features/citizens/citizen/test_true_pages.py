@@ -8,16 +8,19 @@ from dataclasses import dataclass
 from html import unescape
 from pathlib import Path
 from typing import Any
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 from msgspec.structs import replace
 
+from medmost.domain.errors import Fatal
 from medmost.domain.record import Side
 from medmost.features.citizens.citizen import presenters
 from medmost.features.citizens.citizen.history import MissingReason, PolicyHistory
 from medmost.features.citizens.citizen.reports_service import decide_report
 from medmost.features.citizens.citizen.schemas import DecideReport
 from medmost.features.citizens.citizen.sessions import CitizenSession
+from medmost.features.citizens.citizen.sign_in_failures import ongoing_failures
 from medmost.features.records.pairs.release_service import release_pair
 from medmost.features.records.pairs.schemas import ReleasePair
 from medmost.store.channels.citizen_reports import Topic
@@ -171,6 +174,31 @@ async def test_main_page_decrypts_only_the_records_that_differ(
     monkeypatch.setattr(pairs, "by_ids", record)
     assert "as canceled: 1." in await site.open()
     assert loaded == {changed}
+
+
+async def test_invalid_consent_text_is_reported_to_staff_until_it_is_corrected(
+    site: Site, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async def reported() -> list[str]:
+        await site.open("/link/consent?at=0")
+        return [failure.code for failure in await site.env.backend.database.read(ongoing_failures)]
+
+    with monkeypatch.context() as patch:
+        invalid = Mock(side_effect=Fatal("MM-CONFIG", "ошибка", "error"))
+        patch.setattr("medmost.features.citizens.citizen.consent.document", invalid)
+        for oid, expected in zip("1123", ([], [], [], ["MM-LINK-CLOSED"]), strict=True):
+            site.session.account = replace(site.session.account, oid=oid)
+            assert await reported() == expected
+    assert await reported() == []
+
+
+async def test_logout_ends_the_session_even_if_the_browser_keeps_its_cookie(site: Site) -> None:
+    pages = site.env.console.state.ports.linking
+    pages._login = Mock(logout=lambda _: "https://esia.example/logout", close=AsyncMock())
+    (cookie,) = (cookie.value for cookie in site.client.session.cookie_jar if cookie.key == "medmost_link")
+    assert pages.find_session(cookie) is site.session
+    assert "url=https://esia.example/logout" in await site.post("/link/leave", {"mark": site.session.mark})
+    assert pages.find_session(cookie) is None
 
 
 @pytest.mark.parametrize("path", ["/link/policy", "/link/consent?at=x", "/link/report?at=0", "/link/receipt"])

@@ -74,8 +74,10 @@ async def test_operator_completes_a_shift_with_few_actions(
     await env.backend.synchronize()
     undone = page.locator("tr.done").first
     await undone.get_by_role("button", name="Восстановить прежнее значение").click()
+    await expect(undone.locator(":popover-open")).to_contain_text("Перезаписывает данные в системе «ЕМИАС»")
+    await undone.locator(":popover-open button").first.click()
     await expect(undone.get_by_role("status")).to_have_text("выбрано значение Госуслуг")
-    assert await finish_task(counter, "undo one") == 1
+    assert await finish_task(counter, "undo one") == 2
     await env.backend.synchronize()
     emias = env.backend.emias
     names = sorted(str(emias.doc("policy", ref)["lastName"]) for ref in emias.refs("policy"))

@@ -163,6 +163,7 @@ async def undo(page: Page) -> None:
     await page.get_by_label("Причина").select_option("resolved")
     await page.locator("[data-conflict] a").first.click()
     await page.locator("#restore button").first.click()
+    await page.locator(":popover-open button").first.click()  # a restore overwrites both systems, so it asks
     await expect(page.get_by_role("status").first).to_be_visible()
 
 
@@ -217,7 +218,7 @@ async def verify_journal(page: Page) -> None:
         ("read a bad record", [("operator", view_invalid_record)], 2),
         ("send again", [("operator", retry_delivery)], 4),
         ("decide ten conflicts", [("operator", resolve_ten_conflicts)], 12),
-        ("undo", [("operator", undo)], 4),
+        ("undo", [("operator", undo)], 5),
         ("a field renamed at the source", [("senior", accept_rename), ("admin", approve_mapping)], 4),
         ("say what an unknown code means", [("senior", map_unknown_code), ("admin", approve_mapping)], 5),
         ("open the next stage", [("senior", approve_next_stage)], 2),

@@ -1,4 +1,4 @@
-"""The standard error codes of OAuth 2.0 (RFC 6749 §4.1.2.1 and §5.2) and OpenID Connect Core §3.1.2.6."""
+"""The standard error codes of OAuth 2.0 (RFC 6749 §4.1.2.1, 5.2) and OpenID Connect Core 1.0 §3.1.2.6."""
 
 from __future__ import annotations
 

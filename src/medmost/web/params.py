@@ -58,12 +58,14 @@ EMPTY_MAPPING: Final[Mapping[str, str]] = MappingProxyType({})
 PAGE_SIZE: Final = 50
 
 
-def paginate(rows: Sequence[Row], cursor_of: Callable[[Row], str], after: str) -> tuple[Sequence[Row], str]:
+def paginate(
+    rows: Sequence[Row], cursor_of: Callable[[Row], str], after: str, size: int = PAGE_SIZE
+) -> tuple[Sequence[Row], str]:
     """Return the page of rows that follows the cursor `after`, and the cursor for the next page.
 
     The returned cursor is empty on the last page.
     """
     cursors = [cursor_of(row) for row in rows]
     start = cursors.index(after) + 1 if after in cursors else 0
-    page = rows[start : start + PAGE_SIZE]
-    return page, cursor_of(page[-1]) if start + PAGE_SIZE < len(rows) else ""
+    page = rows[start : start + size]
+    return page, cursor_of(page[-1]) if start + size < len(rows) else ""

@@ -67,7 +67,9 @@ class Browser:
 
     async def give_consent(self, at: int = 0, **changed: str) -> PageResponse:
         consent_page = await self.get("/link/consent", at=str(at))
-        form = {name: consent_page.input_values(name)[-1] for name in ("mark", "policy", "read", "sha256")}
+        form = {name: consent_page.input_values(name)[-1] for name in ("mark", "read", "sha256")}
+        # The previous release's form names the policy only by its position.
+        form |= {name: value for name in ("policy", "at") for value in consent_page.input_values(name)[-1:]}
         return await self.post("/link/consent", **(form | {"agreed": "yes"} | changed))
 
     async def withdraw_consent(self, at: int = 0) -> PageResponse:

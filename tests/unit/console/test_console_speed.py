@@ -81,6 +81,7 @@ SMALL_TABLES = (
     "pulse",
     "proposal",
     "task",
+    "audit_finding",  # an audit lists at most 10,000
     "clinic_activity",  # seven rows for each clinic and writer
     "clinic",  # the result of a loose index scan, with one row for each clinic
 )

@@ -30,6 +30,8 @@ from medmost.web.ports import ConsolePorts
 from medmost.web.rendering import render_screen
 
 USERS: Final = {"right": Right.USERS}
+PAGE_SIZE: Final = 25
+"""Each row has three dialogs, so a page has fewer rows than other lists."""
 
 
 async def _render_page(
@@ -41,7 +43,7 @@ async def _render_page(
     """Render the user list. `entered` contains the values of a form that failed validation."""
     accounts = await ports.run(ListUsers())
     rows, next_cursor = paginate(
-        accounts, lambda account: account.name, request.query_params.get("after", "")
+        accounts, lambda account: account.name, request.query_params.get("after", ""), PAGE_SIZE
     )
     changes = {
         (row.name, action): operation for row in rows for action, operation in _changes(row.name, "").items()

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from typing import Any
 
 import pytest
@@ -187,7 +188,8 @@ async def test_pages_and_metrics_read_no_held_pairs(clinic: Clinic, count: int) 
     await clinic.env.database.read(lambda tx: tx.set_trace_callback(statements.append))
     assert (await status(clinic.env.engine)).kinds["result"].invalid == count
     assert statements
-    assert not [statement for statement in statements if "g_ref" in statement]
+    of_findings = re.compile(r"SELECT pair.state [^;]*? FROM pair WHERE pair.id = audit_finding.pair")
+    assert not [statement for statement in statements if "g_ref" in of_findings.sub("", statement)]
 
 
 @pytest.mark.parametrize("count", [3, 30])

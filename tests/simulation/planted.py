@@ -28,6 +28,7 @@ from medmost.store.history import journal
 from medmost.store.records import deliveries, links
 from medmost.store.records.ended_consents import ConsentHistory
 from medmost.sync.inbound import unstored_versions, webhooks
+from medmost.sync.matching import erased_patients
 from medmost.sync.outbound import final_rejections, read_backs, send
 from medmost.sync.outbound.attempt import Attempt
 from medmost.sync.pairs import planning
@@ -338,6 +339,11 @@ def repeated_import_undoes_withdrawal(patch: Patch) -> None:
 @violates("not-erased", idle_seconds=130.0)
 def erased_key_retained(patch: Patch) -> None:
     patch(erasure, "key_path_of", lambda *_: "")
+
+
+@violates("not-booked", "visits", busy=True, idle_seconds=30.0)
+def erased_citizens_booking_ignored(patch: Patch) -> None:
+    patch(erased_patients, "_must_stay_true", lambda *_: False)
 
 
 @violates("leaked")

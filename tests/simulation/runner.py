@@ -2,7 +2,7 @@
 
 A run has three phases. First, users change records while faults occur. Then the faults stop, and the systems
 must converge within a time limit. Finally, the run checks that idle systems receive no writes and that erased
-patients leave no data behind. Every random choice is derived from the seed.
+patients leave no data behind and are shown only true visits. Every random choice is derived from the seed.
 """
 
 from __future__ import annotations
@@ -37,6 +37,7 @@ from simulation.documents import (
     patient_of,
 )
 from simulation.effect_log import EffectLog
+from simulation.erased_visits import ErasedVisits
 from simulation.faults import (
     CARD_EVENTS,
     FAILING_WRITES,
@@ -569,6 +570,7 @@ class Simulation:
         erased = {self.log.current_number(number) for number in self.patients[::ERASE_ONE_IN]}
         values = self._values_entered_for(erased)
         before = shutil.copy(self.path, self.directory / "before.sqlite")
+        pairs = dump_state(self.process.database)["pairs"]
         for patient in sorted(filter(None, erased)) + self._previous_numbers(erased):
             self.process.erase(patient)
         self.run_for(1.0)
@@ -580,14 +582,30 @@ class Simulation:
                     if self.log.current_number(patient_of(system.side, collection, doc)) in erased:
                         system.user_update(collection, ref, doc)
         self.run_for(2 * self.plan.deadline + 2 * self.poll_interval[1])
+        problems = self._check_erased_visits(erased - {None}, pairs) if "visits" in self.collections else []
+        values |= self._values_entered_for(erased)
         after = shutil.copy(self.path, self.directory / "after.sqlite")
-        return self._check_files_for_leaks() + [
+        problems += self._check_files_for_leaks()
+        return problems + [
             f"not-erased: {value} of an erased patient in {file.name}"
             for file in (before, after)
             for text in [medmost_process.decrypted_contents(file)]
             for value in sorted(values)
             if orjson.dumps(value) in text
         ]
+
+    def _check_erased_visits(self, patients: set[Any], pairs: list[Any]) -> list[str]:
+        """Change the visits of the erased patients, and wait until each change has been answered."""
+        visits = ErasedVisits(self, patients, pairs)
+        visits.play()
+        deadline = self.loop.now + self.plan.convergence_timeout + ASYNC_WRITE_TIMEOUT
+        while True:
+            self.run_for(self.poll_interval[1])
+            problems = list(visits.violations())
+            if not problems or self.loop.now >= deadline:
+                return problems
+            if self.process is not None and self.process.ready:
+                self.process.review_safety_stops()
 
     def _previous_numbers(self, patients: set[str | None]) -> list[str]:
         """Return previous numbers that medmost may be unable to attribute, so the patient must name them.

@@ -393,6 +393,9 @@ class SilentSimulation(Simulation):
             return AUDIT.verify_upcoming * (2 if key in self.log.undone else 1)
         return AUDIT.verify_all if key in self.old or key[0] == "policies" else AUDIT.verify_recent
 
+    def _check_erased_visits(self, patients: set[Any], pairs: list[Any]) -> list[str]:
+        return []  # this clinic has its own records and users
+
     def _check_invariants(self) -> list[str]:
         assert self.process is not None
         if self.has_fault:

@@ -134,6 +134,7 @@ def test_oracle_does_not_import_medmost() -> None:
         "labelled_outcome",
         "storage_invariants",
         "effect_log",
+        "erased_visits",
         "retraction_oracle",
         "outcome_invariants",
         "request_invariants",

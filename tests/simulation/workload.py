@@ -211,9 +211,9 @@ class Users:
         patient = self.log.current_number(patient) or patient
         if collection in PERSONAL and not system._has_policy(patient):  # type: ignore[attr-defined]  # defined by both subclasses
             return None
-        return self._create_document(system, collection, patient, key or self._key(collection, patient))
+        return self._create_document(system, collection, patient, key or self.new_key(collection, patient))
 
-    def _key(self, collection: str, patient: str = "") -> Any:
+    def new_key(self, collection: str, patient: str = "") -> Any:
         """Return a new natural key.
 
         Keys overlap partly: doctors share times, and vaccinations share dates.
@@ -417,7 +417,7 @@ class Users:
         ):
             match change := self.rng.choice(changes):
                 case "move":
-                    slot = slot_fields(system is portal, self._key("visits"))
+                    slot = slot_fields(system is portal, self.new_key("visits"))
                     system.user_update(collection, record, system.doc(collection, record) | slot)
                 case "room":
                     self.update_field(system, collection, record, "room")
@@ -435,8 +435,8 @@ class Users:
         """Enter a visit in both systems, once with a wrong time, and schedule the correction."""
         patient = self.rng.choice(self.simulation.patients)
         (first_side, second_side) = self.rng.sample(BOTH, 2)
-        correct = self._key("visits")
-        wrong = self._key("visits")
+        correct = self.new_key("visits")
+        wrong = self.new_key("visits")
         if self.create("visits", patient, first_side, correct) is None:
             return
         ref = self.create("visits", patient, second_side, (*wrong[:3], correct[3]))
@@ -517,7 +517,7 @@ class Users:
         if collection != "visits" or self.rng.random() < 0.4:
             self.update_field(system, collection, ref)
         else:
-            updated = slot_fields(system.side == "gosuslugi", self._key("visits"))
+            updated = slot_fields(system.side == "gosuslugi", self.new_key("visits"))
             system.user_update(collection, ref, {**system.doc(collection, ref), **updated})
 
     def both_edit(self) -> None:
@@ -642,7 +642,7 @@ class Users:
         doc = system.doc(collection, ref)
         if collection == "policies":
             return  # policy number changes are covered by identities.py
-        updated = {**doc, **slot_fields(side == "gosuslugi", self._key("visits"))}
+        updated = {**doc, **slot_fields(side == "gosuslugi", self.new_key("visits"))}
         if (
             system.find_duplicate(collection, updated, excluding=ref) is None
             and self.counterpart(*target) is not None
@@ -661,7 +661,7 @@ class Users:
             return
         if (counterpart := self.counterpart(*target)) is not None:
             self.log.moved[counterpart[1]] = ref
-        updated = {**old, **slot_fields(False, self._key("visits")), "movedFrom": ref}
+        updated = {**old, **slot_fields(False, self.new_key("visits")), "movedFrom": ref}
         created_ref = system.user_create(collection, updated)
         self.log.predecessors[created_ref] = ref
         system.user_update(collection, ref, {**old, "status": "CANCELLED", "movedTo": created_ref})

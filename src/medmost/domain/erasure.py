@@ -70,7 +70,7 @@ def visit_without_values(pair: Pair, kind: Kind) -> Pair:
                 create_sent=state.create_sent or bool(state.baseline),
                 reread=state.reread,
                 restricted=state.restricted,
-                summary=summary and replace(summary, delivered_digest=agreed, number=None),
+                summary=summary and replace(summary, delivered_digest=agreed),
             ),
         )
     return kept

@@ -41,9 +41,8 @@ def block_if_erased(work: UnitOfWork, record: MappedObservation) -> bool:
             return False
         if is_of_other_erased_patient(cipher, patient, person_of(record.reading.fields)):
             number_assignments.retain_periods(tx, cipher, patient, [(observation.side, UNKNOWN_START, OPEN)])
-        if not number_erased:
-            erasure.add_erasure_markers(tx, cipher, [patient])
-            erased_records.mark_complete(tx, cipher, patient)
+        if not number_erased and holder_index is not None:
+            erasure.add_new_number(tx, cipher, patient, holder_index)
     elif not number_erased or _must_stay_true(work, record, patient):
         return False
     erased_records.add(

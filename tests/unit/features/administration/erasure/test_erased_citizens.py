@@ -90,7 +90,9 @@ class Site:
         if how == "restored":
             await self.stack.aclose()
             shutil.copy(self.folder / "copy.db", self.folder / "state.db")
+            cards = self.clinic.cards
             await self.open(systems=env.systems)
+            self.clinic.cards = cards
             await self.wait()
             await release_stops(self.env)
 
@@ -106,13 +108,13 @@ class Site:
         self.env.systems[side].put("visit", visit(side, FIRST, hour, comment=COMMENT))
         await self.wait()
 
-    def change(self, side, hour=9, status="booked"):
+    def change(self, side, hour=9, status="booked", number=FIRST):
         system = self.env.systems[side]
         ref = system.refs("visit")[0]
         if status == "deleted":
             system.remove("visit", ref)
         else:
-            system.put("visit", visit(side, FIRST, hour, status, comment=COMMENT), ref)
+            system.put("visit", visit(side, number, hour, status, comment=COMMENT), ref)
 
     def visits(self, side):
         return [(int(item["starts_at"][11:13]), item["status"]) for item in records(self.env, side, "visit")]
@@ -181,6 +183,45 @@ async def test_change_of_an_earlier_visit_is_answered_without_values(site, how, 
     assert [item for item in site.visits(G) if item[1] == "booked"] == [
         item for item in at_clinic if item[1] == "booked"
     ]
+
+
+@pytest.mark.parametrize("change", ["citizen cancels", "clinic cancels", "clinic moves", "clinic edits"])
+@pytest.mark.parametrize("how", ["renumbered first", "linked", "restored"])
+async def test_visit_under_the_patients_new_number_is_still_theirs(site, how, change):
+    (side, *edit), at_portal, at_clinic = CHANGES[change]
+    await site.book(G)
+    if how == "renumbered first":  # without a link, the booking keeps the old number
+        await site.env.database.write(lambda tx: close_link(tx, site.env.context, 1, "citizen"))
+    else:
+        await site.erase(how)
+    await site.clinic.edit(site.card, policy_number=THIRD)
+    site.change(E, number=THIRD)
+    await site.wait()
+    if how == "renumbered first":
+        await site.erase()
+    site.change(side, *edit, number=THIRD if side is E else FIRST)
+    await site.wait()
+    assert (site.visits(G), site.visits(E), await site.secrets()) == (at_portal, at_clinic, set())
+    with pytest.raises(AlreadyErased):
+        await erase_person(site.app, ErasePerson(THIRD))
+
+
+@pytest.mark.parametrize("owner", ["linked", "erased", "holder of the patient's other number"])
+async def test_visit_of_another_patient_is_withdrawn(site, owner):
+    await site.book(E)
+    if "other number" in owner:
+        await site.clinic.register(SECOND, ANNA)
+    await site.erase()
+    if "other number" in owner:
+        await site.env.link(SECOND)
+    await site.clinic.register(SECOND, ZOYA)
+    if owner == "linked":
+        await site.env.link(SECOND)
+    elif owner == "erased":
+        await erase_person(site.app, ErasePerson(SECOND))
+    site.change(E, number=SECOND)
+    await site.wait()
+    assert FIRST not in [item["policy_number"] for item in records(site.env, G, "visit")]
 
 
 @pytest.mark.parametrize("site", ["sqlite", "postgresql"], indirect=True)

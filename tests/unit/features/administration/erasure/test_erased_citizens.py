@@ -311,6 +311,16 @@ async def test_waiting_cancellation_outlasts_the_erasure(site):
     assert site.visits(E) == [(9, "cancelled")]
 
 
+async def test_visit_that_the_patient_has_disputed_is_withdrawn_but_not_canceled(site):
+    await site.book(E)
+    pages, session = citizen_pages(site.env), session_of(site.env, FIRST)
+    (record,) = (await pages.policy_history(session, 0, "ru")).flowed
+    await pages.report(session, 0, record.id, Topic.NOT_MINE, COMMENT)
+    await site.erase()
+    await site.wait()
+    assert (site.visits(G), site.visits(E)) == ([], [(9, "booked")])
+
+
 async def test_later_withdrawal_keeps_its_records(site):
     await site.erase()
     await site.env.link(FIRST)

@@ -73,6 +73,7 @@ def render_certificate(certificate: ErasureCertificate) -> str:
             "",
             "Неверные копии на Госуслугах. До их удаления хранятся только их номера и поликлиника:",
             *(f"  {copy}" for copy in certificate.wrong_copies),
+            "После удаления они остаются в журнале отзывов согласия.",
         ]
     lines += [
         "",

@@ -17,7 +17,10 @@ BOOKING_ENDS: Final = _(
 def visits_warning(times: Sequence[str]) -> Message:
     if not times:
         return _("medmost knows of no upcoming visits.")
-    return _("Upcoming visits, which are not canceled (Moscow time): {times}.").format(times=", ".join(times))
+    return _(
+        "Upcoming visits, which are not canceled (Moscow time): {times}. If the patient tries to move one, "
+        "Gosuslugi shows it as declined, but the clinic keeps the original time."
+    ).format(times=", ".join(times))
 
 
 def wrong_copies_warning(copies: Sequence[str]) -> Message:

@@ -1041,6 +1041,10 @@ def test_erased_patients_visit_is_decided_without_values(portal, clinic, writes,
     assert (erased_writes(pair), erased_writes(pair, HUB_VISIT)) == (writes, at_hub)
 
 
+def test_erasure_does_not_settle_whose_visit_it_is():
+    assert Side.EMIAS not in erased_writes(visit(CANCELLED, owner_unclear=True))
+
+
 def test_only_a_wrong_copy_outlasts_an_erasure_besides_upcoming_visits():
     def fate(pair, now=BEFORE):
         return erasure.is_upcoming_visit(pair, VISIT, now), erasure.has_wrong_copy(

@@ -13,6 +13,7 @@ from medmost.dispatch import run
 from medmost.domain.record import Side
 from medmost.domain.safety_stops import Limit
 from medmost.domain.wait_reasons import WaitReason
+from medmost.features.daily_work.bulk.schemas import ApproveBulk
 from medmost.features.daily_work.safety_stops.schemas import (
     ListSafetyStops,
     ReleaseSafetyStops,
@@ -200,6 +201,19 @@ async def test_released_stop_counts_anew_and_keeps_its_clinics(city: City) -> No
     assert city.booked() == 104 - 7 - ALLOWED - 1, "the counts of two periods do not add up"
     await city.delete(*ill[ALLOWED:])
     assert (city.booked(0), city.booked(1), await city.stops()) == (7, 12, [("deletes", [])])
+
+
+async def test_obsolete_proposal_does_not_open_a_stop(city: City) -> None:
+    (refs,) = await city.fill(clinics=1, each=10)
+    await city.delete(*refs[:7])
+    (stop,) = await run(city.app, ListSafetyStops())
+    page = await run(city.app, ShowSafetyStop(id=stop.id))
+    proposed = await run(city.app, ReleaseSafetyStops(ids=[stop.id], actor="anna", from_cli=False))
+    await run(city.app, ReleaseSafetyStops(ids=[stop.id], only=[row.id for row in page.rows]))
+    await city.delete(refs[7])
+    await run(city.app, ApproveBulk(id=proposed.proposal, actor="vera"))
+    await city.delete(*refs[8:])
+    assert city.booked() == 3
 
 
 async def test_deletes_without_a_write_do_not_count(city: City) -> None:

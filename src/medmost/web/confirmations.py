@@ -15,7 +15,7 @@ from medmost.translation import verbatim
 CONFIRMATION_LABELS: Final = Choices(
     {
         "accepted": Label("Accepted. The records stay as they are."),
-        "acknowledged": Label("Acknowledged. No one else will be notified."),
+        "acknowledged": Label("Acknowledged. No one else will be notified of the incidents that you saw."),
         "alike": Label("Applied to all similar conflicts."),
         "another": Label("Saved: this is another person, so the link does not apply."),
         "brake": Label("Synchronization resumed."),

@@ -14,8 +14,8 @@ from medmost.features.records.conflicts import views as conflict_views
 from medmost.operations.discovery import modules_of
 from medmost.operations.effects import Effect
 from support.console import action_cases
-from support.console.action_cases import records
-from support.console.actions import Case, check_effect_and_repeat, check_outdated_form
+from support.console.action_cases import records, tasks
+from support.console.actions import Case, check_effect_and_repeat, check_outdated_form, find_form, open_page
 
 pytestmark = pytest.mark.filterwarnings("ignore:'imghdr' is deprecated:DeprecationWarning")  # in Apprise
 AREAS = list(modules_of(action_cases))
@@ -44,6 +44,19 @@ async def test_outdated_form_changes_only_what_it_showed(case: Case, tmp_path: P
 @pytest.mark.parametrize("case", CASES, ids=str)
 async def test_action_has_the_stated_effect_once(case: Case, tmp_path: Path) -> None:
     await check_effect_and_repeat(case, tmp_path)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("is_confirmed", [True, False])
+async def test_refused_reply_to_a_citizen_is_kept(tmp_path: Path, is_confirmed: bool) -> None:
+    (case,) = (case for case in tasks.CASES if case.route.startswith("/reports/"))
+    async with case.environment(tmp_path) as env:
+        click = await case.prepare(env)
+        async with case.sign_in(env) as client:
+            form = find_form(await open_page(client, click.page), click, case.route)
+            await env.operate("report.decide", id=1, confirmed=is_confirmed, reply="A colleague was first")
+            page, _ = await form.submit(client)
+    assert page.xpath("//textarea/text()") == [click.fields["reply"]]
 
 
 @pytest.mark.slow

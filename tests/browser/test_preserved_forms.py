@@ -174,6 +174,18 @@ async def test_invalid_value_stays_in_its_field(console: Console) -> None:
     assert await axe_violations(page) == []
 
 
+async def test_back_from_the_confirmation_preserves_input(console: Console) -> None:
+    number = policy(77)["policyNumber"]
+    page = await console.open_as("link-officer", "/links/erase")
+    await page.locator("[name=policy_number]").fill(number)
+    await page.locator("[name=reason]").fill("заявление 17")
+    await page.locator("main form button").click()
+    await page.get_by_role("button", name="Назад").click()
+    await expect(page.locator("[name=policy_number]:visible")).to_have_value(number)
+    await expect(page.locator("[name=reason]")).to_have_value("заявление 17")
+    await expect(page.locator("main [role=alert]")).to_have_count(0)
+
+
 async def test_missing_custom_value_preserves_other_input(console: Console) -> None:
     page = await console.open_as("operator", "/tasks?cause=conflict")
     async with page.expect_navigation():

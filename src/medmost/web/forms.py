@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from urllib.parse import urlsplit
 
-from medmost.web.guards import CSRF_FIELD, SAFE_METHODS, WebRequest, optional_user
+from medmost.web.guards import CSRF_FIELD, SAFE_METHODS, WebRequest, optional_user, safe_redirect_target
 
 
 async def remember_form(request: WebRequest) -> None:
@@ -26,6 +26,12 @@ def submitted_fields(request: WebRequest) -> list[tuple[str, str]]:
 def typed_value(request: WebRequest, name: str, action: str = "") -> str:
     """Return a field of the submitted form. With `action`, only if the form was submitted to that path."""
     return dict(submitted_fields(request)).get(name, "") if action in ("", request.url.path) else ""
+
+
+def abandoned_for(request: WebRequest) -> str:
+    """Return the form's page if the user has selected "Back" instead of confirming, or an empty string."""
+    target = typed_value(request, "back_to")
+    return target and safe_redirect_target(target)
 
 
 def originating_page(request: WebRequest) -> str:

@@ -12,6 +12,7 @@ from typing import Any, Final
 import jinja2
 from jinja2.runtime import Context
 from litestar import MediaType, Response
+from litestar.response import Redirect
 
 from medmost.domain.errors import MedmostError
 from medmost.domain.kinds import Kind
@@ -43,7 +44,7 @@ from medmost.translation import Domain, Message
 from medmost.web.banners import banners
 from medmost.web.confirmations import describe_confirmation
 from medmost.web.filters import filter_query, list_address, task_address
-from medmost.web.forms import originating_page, submitted_fields, typed_value
+from medmost.web.forms import abandoned_for, originating_page, submitted_fields, typed_value
 from medmost.web.guards import WebRequest, optional_user, page_language
 from medmost.web.menu import may_open, menu, split_menu
 from medmost.web.responses import status_of
@@ -204,6 +205,8 @@ def render_screen(
     the response status. If there is no error, the page displays the confirmation that the `said` query
     parameter selects.
     """
+    if isinstance(error, Unconfirmed) and abandoned_for(request):
+        error = None
     if isinstance(error, Unconfirmed) and error.code == "MM-ACTION-CONFIRM":
         return render_unconfirmed(request, error)
     if isinstance(error, MedmostError):
@@ -233,6 +236,8 @@ def render_screen(
 
 def render_unconfirmed(request: WebRequest, refusal: Unconfirmed) -> Response[str]:
     """Render an action's current effect, with a form that submits the user's input again."""
+    if form_page := abandoned_for(request):  # its handler cannot display the form
+        return Redirect(form_page, status_code=303)
     return render_screen(
         request,
         "unconfirmed.html",

@@ -127,11 +127,15 @@ def _fields(
     return fields
 
 
-async def _press(client: Client, form: Form, route: str) -> tuple[Any, str, str | None]:
+async def _press(
+    client: Client, form: Form, route: str, before_confirming: Callable[[Any], Awaitable[None]] | None = None
+) -> tuple[Any, str, str | None]:
     """Submit a form and confirm it. Return the last page, its redirect, and the question that was asked."""
     page, location = await form.submit(client)
     if page.xpath("//h1[.='Confirm the action']") and not page.xpath("//main//*[@role='alert'][a/code]"):
         question = page.xpath("//main")[0].text_content()
+        if before_confirming:
+            await before_confirming(page)
         return *await find_form(page, Click(form.action, "^Confirm$"), route).submit(client), question
     return page, location, form.question
 
@@ -196,7 +200,12 @@ async def check_effect_and_repeat(case: Case, folder: Path) -> None:
             form = find_form(await open_page(client, click.page), click, case.route)
             before = await _state(env, case)
             earlier_writes = _writes(env)
-            page, _, question = await _press(client, form, case.route)
+
+            async def go_back(confirmation: Any) -> None:
+                back = find_form(confirmation, Click(form.action, "^Back$"), case.route)
+                await _assert_changes_nothing(env, case, client, back, "going back")
+
+            page, _, question = await _press(client, form, case.route, before_confirming=go_back)
             alerts = [element.text_content() for element in page.xpath("//main//*[@role='alert']")]
             assert await _state(env, case) != before, f"the action changed nothing: {alerts}"
             await env.backend.synchronize()

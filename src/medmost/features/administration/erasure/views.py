@@ -12,6 +12,7 @@ from medmost.features.administration.erasure.service import AlreadyErased
 from medmost.features.administration.erasure.warnings import BOOKING_ENDS, wrong_copies_warning
 from medmost.operations.base import Short
 from medmost.operations.effects import Unconfirmed
+from medmost.web.forms import abandoned_for
 from medmost.web.guards import WebRequest
 from medmost.web.params import Ports
 from medmost.web.ports import ConsolePorts
@@ -48,6 +49,8 @@ async def erase(request: WebRequest, ports: Ports) -> Response[str]:
     except AlreadyErased as repeated:
         number = repeated.certificate
     except Unconfirmed as refusal:
+        if abandoned_for(request):
+            return await _form(request, ports, entered)
         return render_unconfirmed(request, refusal)
     except MedmostError as error:
         return await _form(request, ports, entered, error)

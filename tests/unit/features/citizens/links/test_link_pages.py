@@ -127,7 +127,7 @@ async def test_officer_erases_patient_and_gets_certificate(tmp_path: Path) -> No
         assert (status, "MM-ERASE-NOBODY" in page) == (400, True)
         status, page = await erase(number)
         assert ("Рыбова" in page, (tmp_path / "acts").exists()) == (True, False)
-        (seen,) = re.findall(r'name="seen" value="(\w+)"', page)
+        (seen,) = re.findall(r'name="seen" value="(\w{16})"', page)
         status, page = await erase(str(policy(2)["policyNumber"]), seen)
         assert "MM-ACTION-STALE" in page
         status, page = await erase(f"{number[:4]} {number[4:]}", seen)

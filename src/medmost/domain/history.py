@@ -1,4 +1,4 @@
-"""Comparison and merging of append-only status histories (rule: owner-decides).
+"""Comparison and merging of append-only status histories (rule: clinic-owns-status).
 
 A row is a dict with `id`, `origin`, `status_id`, `at` and text fields. Two rows match if the origin of one is
 the ID of the other. Without an origin, they match if their status and minute are equal, because the systems
@@ -32,6 +32,11 @@ def _minute(row: Row) -> str:
 def row_identifier(row: Row) -> str:
     """Return a key that identifies the row in both systems."""
     return f"{row.get('status_id')} {_minute(row)}"
+
+
+def own_origin(row: Row) -> str:
+    """Return the origin ID for the copy of a row that has no ID."""
+    return f"{row.get('status_id')}@{row.get('at')}"
 
 
 def missing_rows(rows: Sequence[Row], expected: Iterable[Row]) -> list[Row]:

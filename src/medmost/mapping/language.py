@@ -61,7 +61,7 @@ class Place(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tru
     writes: bool = True  # False: read-only, because this side is the field's source
     reason: Title | None = None  # why the field is read-only
     copies: tuple[Copy, ...] = ()  # write-only copies
-    last: dict[str, str] = {}  # GROW: row field -> path at which the record repeats its last row
+    last: dict[str, str] = {}  # GROW: row field -> path at which the record names its current row
 
 
 class Forms(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):

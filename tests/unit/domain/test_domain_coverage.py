@@ -20,7 +20,7 @@ schedule evidence rollout double_entry bulkheads reassigned_pairs kinds typed pa
 stages waiting typos undo_snapshots contact_addresses restore_rules consent_rules xml_text
 consent_periods record_bounds error_messages reasons priorities marks rereads wrong_copies_in_trials
 throttle maintenance_seconds pass_costs routes replaced_versions skipped_values spare_capacity slot_expiry
-specimen_defects consent_scope shared_keys standard_sentences changed_findings lookups
+specimen_defects consent_scope shared_keys standard_sentences changed_findings lookups current_status
 """.split()
 SLOW_TESTS = """
 every_row_is_needed invariants_hold_in_every

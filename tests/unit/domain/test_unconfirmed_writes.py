@@ -153,7 +153,8 @@ def test_deferred_write_is_confirmed_once_visible(
         pair, kind(style=style), Side.EMIAS, in_flight=True, deadline_passed=False
     )
     assert (pair.emias.sent is None) is resolved
-    assert ((pair.emias.baseline or {}).get("f") == remote_value) is resolved
+    has_baseline = resolved and style is not Style.GROW  # only a merge settles a history
+    assert ((pair.emias.baseline or {}).get("f") == remote_value) is has_baseline
 
 
 def test_partly_applied_update_leaves_other_fields_unconfirmed() -> None:

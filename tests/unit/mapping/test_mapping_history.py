@@ -5,6 +5,8 @@ from __future__ import annotations
 import copy
 from typing import Any
 
+import pytest
+
 from medmost.domain import history
 from medmost.domain.record import Side
 from medmost.mapping import load_mappings
@@ -146,3 +148,29 @@ def test_invalid_row_is_reported_by_index() -> None:
         ("history[1].status_id", "format"),
         ("history[1].at", "format"),
     ]
+
+
+def test_portal_names_its_current_row() -> None:
+    doc = portal(portal_row(1, 3, "10:00:01"), portal_row(2, 2, "10:00:02"))
+    doc["order"]["currentStatusHistoryId"] = 1
+    assert [row["status_id"] for row in history_rows(Side.GOSUSLUGI, doc)] == [2, 3]
+
+
+RECEIVED = clinic_row("a", 2, "10:00:00", originRowId="1")
+GRANTED = clinic_row("b", 3, "11:00:00", comment="Готово")
+HEADERS = {
+    "an equal time": ([clinic_row("99", 6, "11:00:00"), GRANTED | {"id": "100"}], 3, "11:00:00", "Готово"),
+    "an early time": ([RECEIVED, GRANTED | {"at": f"{DAY}00:00:00+03:00"}], 3, "00:00:00", "Готово"),
+    "no time": ([RECEIVED], 3, None, None),
+    "its own time": ([RECEIVED, GRANTED], 3, "10:30:00", "Готово"),
+    "the clinic's later row": ([RECEIVED, GRANTED], 2, "10:00:00", "Готово"),
+    "the portal's later row": ([GRANTED, clinic_row("c", 4, "12:00:00", originRowId="2")], 3, None, "Готово"),
+    "no origin IDs": ([GRANTED, clinic_row("c", 9, "12:00:00")], 3, "11:00:00", "Готово"),
+}
+
+
+@pytest.mark.parametrize(("rows", "status", "at", "comment"), HEADERS.values(), ids=HEADERS)
+def test_header_is_current_unless_the_clinic_adds_a_later_row(rows, status, at, comment) -> None:
+    doc = clinic(*rows, statusId=status, statusAt=at and f"{DAY}{at}+03:00")
+    current = history_rows(Side.EMIAS, doc)[-1]
+    assert (current["status_id"], current["comment"]) == (3, comment)

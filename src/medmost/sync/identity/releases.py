@@ -84,10 +84,10 @@ def end_quarantine(pair: Pair) -> None:
     pair.gosuslugi.unstored_version = pair.emias.unstored_version = -1
 
 
-def dismiss_unseen_notes(work: UnitOfWork, ids: Collection[int]) -> None:
-    """Remove results from the task about hidden notes, until their notes change again."""
+def dismiss(work: UnitOfWork, ids: Collection[int]) -> None:
+    """Remove records from the tasks that only inform, until their cause occurs again."""
     for row in work.open_pairs(ids):
-        row.pair.has_unseen_note = False
+        row.pair.has_unseen_note = row.pair.has_replaced_cancellation = False
         replan(work, row)
 
 

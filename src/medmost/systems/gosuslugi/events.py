@@ -15,6 +15,7 @@ from uuid import UUID
 
 import msgspec
 
+from medmost.domain.current_status import MAX_COMMENT_LENGTH
 from medmost.domain.errors import Refused
 from medmost.domain.record import Doc
 from medmost.systems.code_tables import read_codes
@@ -67,6 +68,11 @@ class StatusEvents:
         self._find_rejected = find_rejection
         self._now = now
 
+    async def send_statuses(self, order: str, rows: Sequence[Doc]) -> None:
+        """Send new history rows in order. A status without a code is rejected only if none has one."""
+        for row in [row for row in rows if str(row.get("statusId")) in self._codes] or rows[-1:]:
+            await self.send_status(order, row)
+
     async def send_status(self, order: str, row: Doc) -> None:
         """Send a new history row of a request. Raise `Transient` or `Refused` if СМЭВ does not accept it."""
         status = str(row.get("statusId"))
@@ -82,7 +88,7 @@ class StatusEvents:
             env=self._settings.env,
             order=order,
             at=at.isoformat(timespec="seconds"),
-            comment=str(row.get("comment") or "")[:2048],
+            comment=str(row.get("comment") or "")[:MAX_COMMENT_LENGTH],
             own_codes=self._settings.organization_codes,
             **msgspec.structs.asdict(event_code),
         )

@@ -122,8 +122,7 @@ class OrdersClient:
         if write.ref is None:
             raise unsupported_write_error(_("a request is submitted by a citizen only"))
         if self._events is not None and (rows := new_rows(write.doc)):
-            for row in rows:
-                await self._events.send_status(order_id_of(write.doc) or write.ref, row)
+            await self._events.send_statuses(order_id_of(write.doc) or write.ref, rows)
             return Accepted(READ_BACK_DELAY_SECONDS)
         version = write.expected
         read_back = False

@@ -238,3 +238,13 @@ REASON = "<t:RejectionReasonDescription>Сбой</t:RejectionReasonDescription>"
 async def test_responses_are_parsed(tmp_path: Path, body: str, rejection: str) -> None:
     parsed = await events(tmp_path, FakeTransport(response(body))).next_response()
     assert parsed == Smev3Response("a-1", "m-1", rejection)
+
+
+async def test_status_without_a_code_does_not_block_another(tmp_path: Path) -> None:
+    ordinary = [ROW | {"statusId": status} for status in (1, 6, 7, 10, 11, 14, 3)]
+    transport = FakeTransport(*[accepted_response()] * len(ordinary))
+    sender = events(tmp_path, transport)
+    await sender.send_statuses(ORDER, [ROW | {"statusId": 99}, *ordinary])
+    assert len(transport.sent) == len(ordinary)
+    with pytest.raises(Refused, match="99"):
+        await sender.send_statuses(ORDER, [ROW | {"statusId": 99}])

@@ -8,7 +8,8 @@ from typing import Any, Final, NamedTuple
 
 from medmost.auth.roles import RIGHTS, Role
 from medmost.domain.consent import Suspension
-from medmost.domain.reasons import RULES, UNSEEN_NOTE, UNSERVED_FILE, Reason
+from medmost.domain.marks import RESULT
+from medmost.domain.reasons import REPLACED_CANCELLATION, RULES, UNSEEN_NOTE, UNSERVED_FILE, Reason
 from medmost.domain.record import POLICY
 from medmost.domain.states import Loss
 from medmost.features.daily_work.tasks.schemas import Task
@@ -363,6 +364,20 @@ CAUSES: Final = {
         hides=False,
         request=Label("The patient reported an error, and it is confirmed. Correct the record."),
     ),
+    REPLACED_CANCELLATION: Cause(
+        Label("the clinic's decision has replaced the citizen's cancellation"),
+        "",
+        Label(
+            "The citizen canceled the request before seeing the decision, and the decision stands. Tell the "
+            "clinic, and then dismiss the record. The task also closes if the clinic takes the decision back."
+        ),
+        severity=SERIOUS,
+        hides=False,
+        request=Label(
+            "The applicants canceled these requests before they saw your decision, which Gosuslugi now "
+            "shows. Ask each applicant whether the decision should stand, and change the status if not."
+        ),
+    ),
     "invalid": Cause(
         Label("invalid data"),
         "MM-INVALID",
@@ -438,6 +453,8 @@ CAUSES: Final = {
     ),
 }
 """By code, the most urgent first."""
+DISMISSIBLE: Final = {UNSEEN_NOTE: RESULT, REPLACED_CANCELLATION: "request"}
+"""The causes that an operator dismisses without a reason, with their data types."""
 CAUSE_LABELS: Final = Choices({name: cause.label for name, cause in CAUSES.items()})
 CAUSE_ADVICE: Final = Choices({name: cause.advice for name, cause in CAUSES.items()})
 LOSS_LABELS: Final = Choices(

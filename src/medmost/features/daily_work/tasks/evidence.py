@@ -7,7 +7,6 @@ from typing import Any, Final, NamedTuple
 from msgspec import to_builtins
 
 from medmost.auth.roles import Right
-from medmost.domain.reasons import UNSEEN_NOTE
 from medmost.features.citizens.citizen.schemas import (
     MAX_TEXT_LENGTH,
     DecideReport,
@@ -16,7 +15,7 @@ from medmost.features.citizens.citizen.schemas import (
 )
 from medmost.features.citizens.links.schemas import ConfirmLink
 from medmost.features.common.views import findings_context, record_names
-from medmost.features.daily_work.tasks.causes import CAUSE_LABELS, FINDING, LOSS_LABELS, Party
+from medmost.features.daily_work.tasks.causes import CAUSE_LABELS, DISMISSIBLE, FINDING, LOSS_LABELS, Party
 from medmost.features.daily_work.tasks.letters import REPORT_CAUSES
 from medmost.features.daily_work.tasks.schemas import AcceptRecords, ListAccepted, TaskDetails
 from medmost.features.reconciliation.audit.schemas import ListFindings
@@ -205,7 +204,7 @@ async def _complete(request: WebRequest, ports: ConsolePorts, context: Context) 
 
 async def _effects(ports: ConsolePorts, context: Context) -> dict[tuple[str, int], Effect | None]:
     """Return the effects of the rows' buttons, by action and ID. `("accept", 0)` covers the whole task."""
-    noted = {item.pair for item in context["items"] if item.cause == UNSEEN_NOTE}
+    noted = {item.pair for item in context["items"] if item.cause in DISMISSIBLE}
     operations: dict[tuple[str, int], WriteOperation[Any]] = {
         ("accept", row.pair): AcceptRecords([row.pair], "")
         for row in context["rows"]

@@ -11,14 +11,12 @@ from medmost.app import App
 from medmost.auth import store as accounts
 from medmost.auth.roles import Role
 from medmost.domain.errors import Fatal
-from medmost.domain.marks import RESULT
-from medmost.domain.reasons import UNSEEN_NOTE
 from medmost.domain.values.moscow_time import start_of_day
 from medmost.features.citizens.links.evidence import differing_attributes
 from medmost.features.common.clinic_names import clinic_names
 from medmost.features.common.service import append_journal_entry, resolve_kinds
 from medmost.features.daily_work.tasks import grouping, letters, snapshot, store, titles
-from medmost.features.daily_work.tasks.causes import SENTENCE, can_work_on
+from medmost.features.daily_work.tasks.causes import DISMISSIBLE, SENTENCE, can_work_on
 from medmost.features.daily_work.tasks.grouping import TaskFilter, TaskGroups
 from medmost.features.daily_work.tasks.schemas import (
     LETTER_WAIT_DAYS,
@@ -317,7 +315,7 @@ def _effect_on(tx: Transaction, app: App, items: Sequence[task_notes.ItemKey]) -
 
 def _acceptable(tx: Transaction, app: App, request: AcceptRecords) -> list[task_notes.ItemKey]:
     problems = [Problem("foreign", kind, "") for kind in app.context.mappings]
-    problems.append(Problem(UNSEEN_NOTE, RESULT, ""))
+    problems += [Problem(cause, kind, "") for cause, kind in DISMISSIBLE.items()]
     if not request.task:
         return list(store.keys(tx, Selection(problems, app.context.clock.now(), pairs=request.pairs)))
     task = _at_clinic(_get_task(tx, app, request.task), request.clinic)
@@ -325,9 +323,9 @@ def _acceptable(tx: Transaction, app: App, request: AcceptRecords) -> list[task_
 
 
 async def accept_records(app: App, request: AcceptRecords) -> int:
-    """Remove records that are not in the source system, or that have a hidden note, from their task.
+    """Remove records that are not in the source system, or have a dismissible cause, from their task.
 
-    The records do not change. A hidden note needs no reason, and its next change lists the result again.
+    The records do not change. A dismissal needs no reason, and a new event lists the record again.
 
     Raises:
         Fatal: MM-TASK-INPUT if there is no reason or no such record, or if the task has changed.
@@ -345,14 +343,14 @@ async def accept_records(app: App, request: AcceptRecords) -> int:
                 return 0
         elif request.task and len(items) != request.count:
             raise Fatal("MM-TASK-INPUT", _("the task's records have changed: review them and try again"))
-        foreign = [key for key in items if key[1] != UNSEEN_NOTE]
+        foreign = [key for key in items if key[1] not in DISMISSIBLE]
         if foreign and not reason:
             raise Fatal("MM-TASK-INPUT", _("enter the reason why these records can stay as they are"))
         if not items:
             raise Fatal("MM-TASK-INPUT", _("select at least one record that can be accepted or dismissed"))
-        if noted := [key[0] for key in items if key[1] == UNSEEN_NOTE]:
+        if noted := [key[0] for key in items if key[1] in DISMISSIBLE]:
             work = UnitOfWork(tx, app.context, "task.dismiss")
-            releases.dismiss_unseen_notes(work, noted)
+            releases.dismiss(work, noted)
             finish(work, actor=request.actor)
         store.start_wait(tx, foreign, now, ACCEPTED, author=request.actor, reason=reason)
         append_journal_entry(tx, app, {"act": "task.accept", "actor": request.actor, "count": len(items)})

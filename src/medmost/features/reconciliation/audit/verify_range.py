@@ -170,7 +170,7 @@ class RangeVerifier:
             self._kind, row, {self._side: reading.fields}
         ):
             return "level"
-        fields = self._digester.differing(copy, source)
+        fields = self._digester.differing(copy, source, row.pair)
         return self._difference("differing", record, row, fields) if fields else "level"
 
     def _has_invalid_counterpart(self, row: PairRow) -> bool:

@@ -375,7 +375,7 @@ def _vaccination(is_gosuslugi: bool, patient: str, key: Any) -> Doc:
 
 def _request(is_gosuslugi: bool, patient: str, key: Any) -> Doc:
     number, row = key
-    at = "2026-11-20T14:23:02+03:00"
+    at = "2026-11-18T09:23:02+03:00"  # before a run starts
     if not is_gosuslugi:
         raise ValueError("a request can only be created in Gosuslugi")
     return {
@@ -386,6 +386,7 @@ def _request(is_gosuslugi: bool, patient: str, key: Any) -> Doc:
             "orderDate": at,
             "orderAttributes": [{"name": "policyNumber", "value": patient}],
             "statuses": [{"id": row, "statusId": 2, "title": f"шаг {row}", "date": at}],
+            "currentStatusHistoryId": row,
         }
     }
 

@@ -28,6 +28,7 @@ from simulation.documents import (
     status_of,
 )
 from simulation.documents import token as new_token
+from simulation.request_statuses import check_write, rows
 from simulation.retraction_oracle import RecordHistory
 from simulation.system_model import Effect, StoredRecord, SystemModel
 
@@ -445,13 +446,9 @@ class EffectLog:
             if previous != current:
                 self.synced["status"] += 1
         if collection == "requests" and effect.after is not None:
-            titles = [row["title"] for row in rows(side, effect.after)]
-            added = len(titles) - len(rows(side, effect.before or {}) if effect.before else [])
+            added = len(rows(side, effect.after)) - len(rows(side, effect.before) if effect.before else [])
             self.synced["row"] += max(0, added) if effect.op == "put" else 0
-            if twice := [title for title, times in Counter(titles).items() if times > 1]:
-                self.problems.append(
-                    f"duplicate: history of {effect.ref} at {side} has {twice} more than once"
-                )
+            self.problems += check_write(effect)
 
     def _check_delete(self, effect: Effect) -> None:
         """Check that a user deleted or superseded the counterpart, and that no new edit is lost."""
@@ -568,9 +565,3 @@ def is_invalid(version: Effect) -> bool:
     doc = version.after or {}
     is_clinical = (version.side, version.collection) == ("emias", "results")
     return "?" in doc.values() or (is_clinical and UNMAPPED_FIELD in doc)
-
-
-def rows(side: str, doc: Doc) -> list[Doc]:
-    """Return the history rows of a request."""
-    history: list[Doc] = doc["order"]["statuses"] if side == "gosuslugi" else doc.get("history", [])
-    return history

@@ -91,7 +91,7 @@ USER_FAULTS = (
     "mass deletion",
     "shared policy number",
 )
-ON_REQUEST = ("patient corrected", "schedule shortened", "history removed")
+ON_REQUEST = ("patient corrected", "schedule shortened", "history removed", "status changed")
 """Faults that are enabled only through `Plan.forced_faults`."""
 SHORT_FAULTS = "silent clinic, short faults"
 LONG_FAULTS = "silent clinic, long faults"

@@ -28,9 +28,10 @@ from simulation.documents import (
     patient_of,
     status_of,
 )
-from simulation.effect_log import EffectLog, EnteredValue, rows
+from simulation.effect_log import EffectLog, EnteredValue
 from simulation.outcome_invariants import Outcome
 from simulation.reason_invariants import check_reasons
+from simulation.request_statuses import check_in_sync
 from simulation.reschedule_invariants import check_rescheduled_visits
 from simulation.storage_invariants import COLLECTION, StateDump, check_stored_data
 from simulation.system_model import Doc, SystemModel
@@ -283,7 +284,7 @@ class _Checker:
             e = e | {"conclusion": None, "documentUrl": None}  # `Outcome.check_copies` also checks the rows
             g = {"Показатели": []} | g  # a create omits an empty list
         if collection == "requests":
-            problems += self._check_histories(name, g, e)
+            problems += check_in_sync(name, g, e)
         else:
             problems += self._check_untracked_fields(collection, id_, name, g, e)
         for tracked in TRACKED_FIELDS[collection]:
@@ -322,22 +323,6 @@ class _Checker:
         return [
             f"out-of-sync: {name}.{field} is {g_value[field]!r} and {e_value[field]!r}" for field in unequal
         ]
-
-    def _check_histories(self, name: str, g: Doc, e: Doc) -> list[str]:
-        g_value, e_value = (
-            sorted((row["statusId"], row["title"]) for row in rows(side, doc))
-            for side, doc in (("gosuslugi", g), ("emias", e))
-        )
-        return (
-            []
-            if g_value == e_value
-            else [
-                (
-                    f"out-of-sync: {name}.history has {len(g_value)} rows at gosuslugi "
-                    f"and {len(e_value)} at emias"
-                )
-            ]
-        )
 
     def _newer(self, collection: str, id_: int, value: str) -> set[str]:
         """Return the values that replaced `value` in this pair. A rescheduled visit may belong to another

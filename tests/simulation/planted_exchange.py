@@ -7,7 +7,7 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from medmost.domain import merge, pairing
+from medmost.domain import current_status, history, merge, pairing
 from medmost.domain.record import BOTH, Observation, Pair, Side
 from medmost.store.records import cursors
 from medmost.sync.inbound import ingest, poll, single_record
@@ -142,6 +142,22 @@ def history_merged_as_scalar(patch: Patch) -> None:
         original(pair, kind, replace(field, style="replace"), result)
 
     wrap(patch, merge, "_merge_change", faulty)
+
+
+@violates("status", "requests", ("status changed",), busy=True)
+def latest_row_is_current(patch: Patch) -> None:
+    def exchange_rows(histories: current_status.Histories) -> current_status.StatusPlan:
+        portal, clinic = histories.portal, histories.clinic
+        latest = history.merge_rows(portal, clinic)[-1]
+        unsent, unseen = history.missing_rows(portal, clinic), history.missing_rows(clinic, portal)
+        return current_status.StatusPlan(latest, unsent, unseen, is_shown=True)
+
+    patch(current_status, "plan_status", exchange_rows)
+
+
+@violates("status", "requests", ("status changed",), busy=True)
+def status_is_not_repeated(patch: Patch) -> None:
+    patch(merge, "_repeat_status", lambda *_: None)
 
 
 @violates("conflict")

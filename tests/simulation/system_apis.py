@@ -10,6 +10,7 @@ from typing import Any, NoReturn
 import orjson
 
 from simulation.documents import CLOSED_HOUR, RARE_FIELD, RENAMED
+from simulation.request_statuses import with_portal_row
 from simulation.system_model import Doc, Response, StoredRecord, SystemModel, iso, moscow, parts
 
 MOSCOW = timezone(timedelta(hours=3))
@@ -327,7 +328,7 @@ class Gosuslugi(SystemModel):
                 "comment": payload.get("comment"),
                 "originRowId": payload.get("originRowId"),
             }
-            doc = {**stored.doc, "order": {**order, "statuses": [*order["statuses"], row]}}
+            doc = with_portal_row(stored.doc, row)
             stored = self._store(
                 "requests", ref, doc, stored.origin, by="medmost", key=key, expected=stored.version
             )

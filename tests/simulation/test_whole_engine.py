@@ -113,6 +113,15 @@ def test_portal_shows_only_the_clinics_appointments(directory: Path) -> None:
     assert not missing
 
 
+@pytest.mark.parametrize("seed", range(40))
+@pytest.mark.ci_variants(first=2)
+def test_citizen_sees_the_clinics_status(seed: int, directory: Path) -> None:
+    plan = replace(random_plan(seed, 120), patients=3, collections=("policies", "requests"))
+    result = run_plan(replace(plan, forced_faults=("status changed",), forced_rate=3.0), directory)
+    assert not result.problems
+    assert sum(count for name, count in result.actions.items() if name.startswith("status ")) > 5
+
+
 def test_staff_reopen_visits(directory: Path) -> None:
     plan = replace(random_plan(4), actions=250, patients=5, collections=("policies", "visits"), reopens=True)
     result = run_plan(replace(plan, fault_level=0.3, forced_faults=("unlinked", "relinked")), directory)

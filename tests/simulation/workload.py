@@ -31,8 +31,9 @@ from simulation.documents import (
     slot_of,
     status_of,
 )
-from simulation.effect_log import UNMAPPED_FIELD, MassDeletion, rows
-from simulation.system_model import Doc, SystemModel
+from simulation.effect_log import UNMAPPED_FIELD, MassDeletion
+from simulation.request_statuses import change_status
+from simulation.system_model import SystemModel
 from support.stepped.users import snils_of
 
 if TYPE_CHECKING:
@@ -88,6 +89,7 @@ FAULT_ACTIONS = {
     "patient corrected": ("correct_patient", 6),
     "schedule shortened": ("book_closed_hour", 4),
     "history removed": ("remove_history", 2),
+    "status changed": ("append_history", 30),
     "changed at both": ("change_both", 12),
 }
 REQUIRED_COLLECTION = {
@@ -610,27 +612,26 @@ class Users:
         system.user_update(collection, ref, doc)
 
     def append_history(self) -> None:
-        """Append a row to the history of a request. Each system assigns its own row IDs."""
+        """Change the status of a request. Sometimes, a decision and a cancellation cross."""
         target = self.pick(among=("requests",))
-        if target is not None:
-            self.add_row(*target)
-
-    def add_row(self, system: SystemModel, collection: str, ref: str) -> None:
-        doc = system.doc(collection, ref)
-        self.log.count += 1
-        n = self.log.count
-        day = f"2026-{1 + n // 40000 % 12:02d}-{1 + n // 1440 % 28:02d}"
-        at = f"{day}T{n // 60 % 24:02d}:{n % 60:02d}:00+03:00"
-        state = 6 + n % 3
-        if system.side == "emias":
-            row: Doc = {"id": f"e{n}", "statusId": state, "title": f"шаг {n}", "at": at}
-            system.user_update(collection, ref, {**doc, "history": [*doc.get("history", []), row]})
-        else:
-            row = {"id": 7_000_000 + n, "statusId": state, "title": f"шаг {n}", "date": at}
-            order = doc["order"]
-            system.user_update(
-                collection, ref, {**doc, "order": {**order, "statuses": [*rows("gosuslugi", doc), row]}}
+        if target is None:
+            return
+        counterpart = self.counterpart(*target) if self.log.count % 5 == 0 else None
+        self.add_row(*target, ends=counterpart is not None)
+        if counterpart is not None:
+            self.log.actions["status crossed"] += self.add_row(
+                counterpart[0], "requests", counterpart[1], ends=True
             )
+
+    def add_row(self, system: SystemModel, collection: str, ref: str, *, ends: bool = False) -> bool:
+        """Change a request's history, and return whether that was possible."""
+        self.log.count += 1
+        doc = system.doc(collection, ref)
+        change = change_status(system.side, doc, self.log.count, system.now(), ends=ends)
+        if change is not None:
+            self.log.actions[f"status {change[0]}"] += 1
+            system.user_update(collection, ref, change[1])
+        return change is not None
 
     def rekey(self) -> None:
         """Change the time of a visit within its existing record."""

@@ -117,7 +117,8 @@ class Clinics:
 
     def active(self, tx: Transaction, oids: Iterable[str]) -> list[DirectoryOrganization]:
         """Return the active ones of these organizations, ordered by name."""
-        return _by_name(self._offices(tx, oids).values())
+        chains, offices = self._chains(tx, set(oids))
+        return _by_name(offices[oid] for oid in chains if oid in offices)
 
     def is_closed(self, tx: Transaction, oid: str) -> bool:
         return not availability.by_names(tx, "organization", [oid]) and bool(self._closed(tx, [oid]))
@@ -162,7 +163,7 @@ class Clinics:
     def _chains(self, tx: Transaction, oids: set[str]) -> tuple[dict[str, list[str]], dict[str, Fields]]:
         """Return each organization followed by its parents, and the fields of all that are active.
 
-        A federal branch OID contains its parent's.
+        A federal branch OID contains its parent's. A department without an address gets its parent's.
         """
         parents: dict[str, str] = {}
         offices: dict[str, Fields] = {}
@@ -176,6 +177,9 @@ class Clinics:
             while (parent := parents[chain[-1]]) not in chain:
                 chain.append(parent)
             chains[oid] = chain
+        for oid, fields in offices.items():
+            if not fields["address"] and (parent_fields := offices.get(str(fields.get("parent_oid")))):
+                offices[oid] = fields | {"address": parent_fields["address"]}
         return chains, offices
 
 

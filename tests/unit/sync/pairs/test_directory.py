@@ -116,3 +116,73 @@ async def test_immunoglobulin_is_not_a_duplicate_of_the_vaccine(tmp_path: Path, 
             )
         await env.synchronize()
         assert await env.states("vaccination") == states
+
+
+async def referenced_branch(env: MemoryEnv) -> str:
+    ref = env.emias.put("organization", organization(BRANCH))
+    env.emias.put("result", result(UNLINKED, "r", organization_oid=BRANCH))
+    assert await clinics(env) == {BRANCH: True}
+    return ref
+
+
+@pytest.mark.parametrize("is_new_oid_named", [True, False])
+async def test_former_oid_stays_inactive_until_it_returns(tmp_path: Path, is_new_oid_named: bool) -> None:
+    async with memory_env(tmp_path) as env:
+        ref = await referenced_branch(env)
+        env.emias.edit("organization", ref, oid=UNUSED)
+        assert await clinics(env) == {BRANCH: False, UNUSED: True}
+        report = await audit(
+            env.context, env.database, env.systems, ["organization"], lambda *_: None, pauses=[0]
+        )
+        assert (report.findings, await env.states("organization")) == ([], {"level": 2})
+        if is_new_oid_named:
+            env.emias.put("result", result(UNLINKED, "s", organization_oid=UNUSED))
+            await env.synchronize()
+        env.emias.edit("organization", ref, oid=BRANCH)
+        assert await clinics(env) == {BRANCH: True} | ({UNUSED: False} if is_new_oid_named else {})
+        assert (await env.states("organization")).keys() == {"level"}
+
+
+async def test_oid_that_no_record_names_is_corrected_in_place(tmp_path: Path) -> None:
+    async with memory_env(tmp_path) as env:
+        ref = env.emias.put("organization", organization(UNUSED))
+        await env.synchronize()
+        copies = env.gosuslugi.refs("organization")
+        env.emias.edit("organization", ref, oid=BRANCH)
+        assert (await clinics(env), env.gosuslugi.refs("organization")) == ({BRANCH: True}, copies)
+
+
+async def test_former_oid_stays_if_a_record_names_it_before_the_write(tmp_path: Path) -> None:
+    async with memory_env(tmp_path) as env:
+        ref = env.emias.put("organization", organization(BRANCH))
+        await env.synchronize()
+        env.emias.edit("organization", ref, oid=UNUSED)
+        await env.engine.poll_once()
+        env.emias.put("result", result(UNLINKED, "r", organization_oid=BRANCH))
+        await env.synchronize()
+        assert await clinics(env) == {BRANCH: False, UNUSED: True}
+
+
+async def test_oid_that_was_edited_at_the_portal_is_restored(tmp_path: Path) -> None:
+    async with memory_env(tmp_path) as env:
+        await referenced_branch(env)
+        env.emias.put("result", result(UNLINKED, "s", organization_oid=UNUSED))
+        env.gosuslugi.edit("organization", env.gosuslugi.refs("organization")[0], OID=UNUSED)
+        assert await clinics(env) == {BRANCH: True}
+
+
+@pytest.mark.parametrize("change", ["swap", "merger"])
+async def test_branch_takes_the_oid_of_another(tmp_path: Path, change: str) -> None:
+    async with memory_env(tmp_path) as env:
+        ref = await referenced_branch(env)
+        other = env.emias.put("organization", organization(UNUSED))
+        env.emias.put("result", result(UNLINKED, "s", organization_oid=UNUSED))
+        await env.synchronize()
+        env.emias.edit("organization", ref, oid=UNUSED)
+        await env.synchronize()
+        if change == "swap":
+            env.emias.edit("organization", other, oid=BRANCH)
+        else:
+            env.emias.remove("organization", other)
+        assert await clinics(env) == {BRANCH: change == "swap", UNUSED: True}
+        assert await env.states("organization") == {"level": 2}

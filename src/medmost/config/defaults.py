@@ -56,6 +56,7 @@ operator = ""                     # наименование и адрес оп�
 policy_basis = ""                 # основание передачи сведений о полисах / legal basis for policies
 # paper_recipients = ["remd"]     # сервисы, названные в бумажном согласии / services that the paper consent form names
 unlinked_bookings = "decline"     # записи без подключённого полиса / bookings without a link: forward | decline | ignore
+# request_basis = ""              # основание передачи заявлений без подключённого полиса / legal basis for requests without a link
 # Тесты на ВИЧ скрываются всегда. Коды других результатов, которые врач сообщает лично:
 # HIV tests are always withheld. The codes of other results that a doctor must communicate in person:
 # in_person_services = []

@@ -16,6 +16,7 @@ from medmost.domain.horizon import starts_at
 from medmost.domain.kinds import Field, Kind
 from medmost.domain.marks import RESULT
 from medmost.domain.record import Fields, Observation, Problem, Reading, Side, SideState, Summary
+from medmost.domain.requests import progress_in
 from medmost.domain.states import Presence
 
 STATUS = "status"
@@ -50,6 +51,7 @@ def summarize(kind: Kind, state: SideState, version: int, reading: Reading) -> S
     is_booked = STATUS not in invalid and kind.has_initial_status(fields)
     start = UNKNOWN_START if kind.start_field in invalid else starts_at(kind, fields)
     is_ended_by_medmost = kind.is_appointment and is_own_ending(kind, fields)
+    progress = progress_in(kind.name, fields)
     return Summary(
         version=version,
         digest=digest_of(kind, fields | invalid),
@@ -60,6 +62,8 @@ def summarize(kind: Kind, state: SideState, version: int, reading: Reading) -> S
         booked_until=start if is_booked else None,
         is_unconfirmed=_puts_status_in_question(kind, reading.problems),
         delivered_digest=delivered,
+        is_open=progress.is_open,
+        decision=progress.decision,
     )
 
 

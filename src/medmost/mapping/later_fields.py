@@ -13,7 +13,10 @@ from medmost.domain.record import BOTH
 from medmost.domain.values import paths
 from medmost.domain.values.path_writer import Keys, keys_of, overlaps
 
-LATER_FIELDS: Final = {"visit": frozenset({"visit_form", "patient_instructions", "access_label"})}
+LATER_FIELDS: Final = {
+    "visit": frozenset({"visit_form", "patient_instructions", "access_label"}),
+    "request": frozenset({"order_owner", "applicant_account", "applicant_relation"}),
+}
 """The optional fields by kind. Add every new built-in field here."""
 _DOCTOR = ("doctor_snils", "doctor_last_name", "doctor_first_name", "doctor_patronymic", "doctor_post")
 DOCUMENT_FIELDS: Final = {

@@ -19,6 +19,7 @@ from medmost.upgrades import (
     offered_slots,
     route_streaks,
     slot_rows,
+    unlinked_requests,
 )
 
 DONE: Final = clinics.DONE
@@ -49,6 +50,7 @@ STEPS: Final = (
     Step("upgrade.links", held_pairs.review_unchecked_links),
     Step("upgrade.quarantine", held_pairs.reread_quarantined),
     Step("upgrade.different_records", held_pairs.release_different_records),
+    Step("upgrade.unlinked_requests", unlinked_requests.schedule_reads),
     Step("upgrade.suspicions", indexes.delete_stale_suspicions),
     Step("upgrade.listed_clinics", indexes.index_listed_clinics),
     Step("values.cleaned", leftover_values.clean),

@@ -74,7 +74,7 @@ def canonical(field: RowField) -> st.SearchStrategy[Any]:
     if isinstance(field, FieldRule) and field.rows:
         row = st.fixed_dictionaries({inner.name: canonical(inner) for inner in field.rows})
         return st.lists(row.map(dict), max_size=3)
-    lens = lens_of(field, Side.EMIAS)
+    lens = lens_of(field, Side.EMIAS) or lens_of(field, Side.GOSUSLUGI)
     assert lens is not None
     drawn = st.sampled_from(sorted(field.codes)) if field.codes else CANON[lens.canon]
     non_null = drawn.filter(lambda value: value is not None)

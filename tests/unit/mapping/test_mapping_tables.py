@@ -75,6 +75,7 @@ def test_document_only_fields_are_mapped_only_for_emias() -> None:
         "visit": ["access_label"],
         "result": [*doctor, "study_code", "specimen", "device", "cancel_reason", "access_label"],
         "vaccination": [*doctor, "vaccine_code", "group_code", "case_number", "card_number", "access_label"],
+        "request": ["applicant_account", "applicant_relation"],
     }
 
 

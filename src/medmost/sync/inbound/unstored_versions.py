@@ -10,6 +10,7 @@ from medmost.domain.appointments.table import UnlinkedBookings
 from medmost.domain.attribution import OPEN
 from medmost.domain.horizon import starts_at
 from medmost.domain.record import Side
+from medmost.domain.requests import REQUEST, progress_in, progress_of
 from medmost.domain.retractions import was_synchronized
 from medmost.domain.states import Presence
 from medmost.domain.summaries import summary_of
@@ -47,7 +48,7 @@ def update_summary(
     is_at_clinic = observation.side is Side.EMIAS or row.pair.emias.presence != Presence.NEVER
     is_erased_visit = kind.is_appointment and is_at_clinic and is_erased(work, record.patient_index)
     is_copied = observation.origin or was_synchronized(row.pair)
-    if is_copied or is_erased_visit or _is_answered_booking(work, row, record):
+    if is_copied or is_erased_visit or _is_open_order(record) or _is_answered_booking(work, row, record):
         summary = summary_of_read(work.context, row.pair, record, is_reworded=is_reworded)
         # A pair that was restored from its IDs has no agreed slot, so the clinic's stands for it.
         if is_erased_visit and observation.side is Side.EMIAS and state.is_unread and state.version < 0:
@@ -56,10 +57,22 @@ def update_summary(
 
 
 def lacks_summary(work: WorkingSet, row: PairRow, record: MappedObservation) -> bool:
-    """Return whether a known version of an appointment has no summary, although a decision needs one."""
+    """Return whether a known version has no summary, although a decision or a task needs one."""
     kind = work.context.declared_kind(row.pair.kind)
     state = row.pair.side(record.observation.side)
+    if kind.name == REQUEST and record.reading is not None and not state.problems:
+        is_needed = _is_open_order(record) or was_synchronized(row.pair)
+        is_stored_version = record.observation.version == state.version
+        is_summarized = any(progress_of(state)) or not any(progress_in(REQUEST, record.reading.fields))
+        return is_needed and is_stored_version and not is_summarized
     return kind.is_appointment and summary_of(kind, state) is None and _is_answered_booking(work, row, record)
+
+
+def _is_open_order(record: MappedObservation) -> bool:
+    observation = record.observation
+    if observation.side is not Side.GOSUSLUGI or record.reading is None:
+        return False
+    return progress_in(observation.kind, record.reading.fields).is_open
 
 
 def _is_answered_booking(work: WorkingSet, row: PairRow, record: MappedObservation) -> bool:

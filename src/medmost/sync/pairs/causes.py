@@ -6,7 +6,14 @@ from collections.abc import Iterable, Mapping
 
 from msgspec.structs import replace
 
-from medmost.domain.reasons import Reason, blocked_state, loss_of, review_reason, standing_cause
+from medmost.domain.reasons import (
+    UNLINKED_REQUEST,
+    Reason,
+    blocked_state,
+    loss_of,
+    review_reason,
+    standing_cause,
+)
 from medmost.domain.record import BOTH, HiddenCause, Pair, bare_code
 from medmost.domain.states import PairState
 from medmost.domain.visibility import shows_outdated_copy, shows_wrong_copy
@@ -35,7 +42,7 @@ def index_causes(tx: Transaction, context: Context, rows: Iterable[PairRow], now
     for row in rows:
         pair = row.pair
         exposed = shows_wrong_copy(pair, row.state, row.behind) and context.kind(pair.kind).personal
-        if cause := _cause(row, exposed=exposed):
+        if cause := _cause(context, row, exposed=exposed):
             state = str(row.state)
             detail = _detail(pair, cause)
             variant = _variant(context, pair) if state == PairState.INVALID else ""
@@ -61,11 +68,15 @@ def index_causes(tx: Transaction, context: Context, rows: Iterable[PairRow], now
         causes.delete(tx, list(ended))
 
 
-def _cause(row: PairRow, *, exposed: bool) -> str | None:
+def _cause(context: Context, row: PairRow, *, exposed: bool) -> str | None:
     """Return the cause under which a pair is listed, or None if it needs no operator."""
     if row.state in causes.STATES:
         return review_reason(row.pair) or str(row.state)
-    return (review_reason(row.pair) or "withdrawing") if exposed else standing_cause(row.pair)
+    if exposed:
+        return review_reason(row.pair) or "withdrawing"
+    cause = standing_cause(row.pair)
+    is_unlinked = row.state == PairState.NO_CONSENT and context.answers_requests
+    return None if cause == UNLINKED_REQUEST and not is_unlinked else cause
 
 
 def _store_hidden_causes(tx: Transaction, rows: Mapping[int, PairRow]) -> None:

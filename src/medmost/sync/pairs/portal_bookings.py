@@ -10,7 +10,7 @@ from medmost.domain.horizon import starts_at
 from medmost.domain.identity import person_of, same_person
 from medmost.domain.kinds import Kind
 from medmost.domain.reasons import BLOCKING, Reason
-from medmost.domain.record import Pair, Side
+from medmost.domain.record import BOTH, Pair, Side
 from medmost.domain.retractions import was_synchronized
 from medmost.domain.states import Hold, Presence
 from medmost.domain.visibility import Visibility
@@ -19,6 +19,7 @@ from medmost.store.records.pairs import PairRow
 from medmost.sync.pairs.authorization import Access, authorize, visibility_of
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.owners import is_owner_unclear
+from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.sync.pairs.working_set import WorkingSet
 
 
@@ -69,11 +70,7 @@ def _keeps_out(work: WorkingSet, orphan: Pair, visit: PairRow) -> bool:
 
 
 def may_forward(work: WorkingSet, row: PairRow, visible: Visibility | None) -> bool:
-    """Return whether a booking that would be declined because it has no link is sent to the clinic instead.
-
-    As for a booking through FER, the policy must be known to EMIAS, must not be held, and must certainly
-    describe the person who books.
-    """
+    """Return whether a booking that would be declined for lack of a link is sent to the clinic instead."""
     pair = row.pair
     kind = work.context.kind(row.pair.kind)
     is_candidate = (
@@ -84,7 +81,16 @@ def may_forward(work: WorkingSet, row: PairRow, visible: Visibility | None) -> b
         and kind.source is None
         and Side.EMIAS in kind.creates
     )
-    if not is_candidate or row.patient_index is None:
+    return is_candidate and is_patient_identified(work, row)
+
+
+def is_patient_identified(work: WorkingSet, row: PairRow) -> bool:
+    """Return whether a record without a link certainly concerns the patient on the clinic's card.
+
+    As for a booking through FER, the policy must be known to EMIAS, must not be held, and must certainly
+    describe the same person in both systems.
+    """
+    if row.patient_index is None:
         return False
     ids = patients.policies_by_number(work.tx, [row.patient_index]).get(row.patient_index, [])
     policies = [policy.pair for policy in work.open_pairs(ids)]
@@ -96,9 +102,19 @@ def may_forward(work: WorkingSet, row: PairRow, visible: Visibility | None) -> b
         account is not None
         and card is not None
         and same_person(person_of(account), person_of(card)).answer == "same"
-        and authorize(work, row.patient_index, pair, requested=True) is Access.ALLOWED
+        and authorize(work, row.patient_index, row.pair, requested=True) is Access.ALLOWED
         and not is_owner_unclear(work, row)
     )
+
+
+def forward(work: UnitOfWork, row: PairRow, basis: str) -> None:
+    """Synchronize this one record without a link. The values that were not stored are read again."""
+    pair = row.pair
+    pair.requested = True
+    work.add_journal_note("basis", basis)
+    for side in BOTH:
+        if pair.side(side).is_unread:
+            work.request_read(pair.kind, side, pair.side(side).ref or "")
 
 
 def has_note(context: Context, pair: Pair) -> bool:

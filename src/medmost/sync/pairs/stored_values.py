@@ -12,6 +12,7 @@ from medmost.domain.appointments.values import retained_baseline, value_of, writ
 from medmost.domain.horizon import DAY_SECONDS, starts_at
 from medmost.domain.kinds import Kind
 from medmost.domain.record import BOTH, Fields, Pair, Sent, Side
+from medmost.domain.requests import is_unfinished
 from medmost.domain.retractions import was_synchronized
 from medmost.domain.states import Hold, Presence
 from medmost.domain.summaries import summary_of
@@ -31,11 +32,12 @@ def erase_bodies(work: WorkingSet, row: PairRow, *, retracts: bool) -> None:
     """Erase the record data of an unlinked patient, leaving only refs, versions and blind indexes.
 
     If medmost has made a copy, the summaries remain too, so that the copy can still be retracted. So does
-    the agreed slot of a booking, until the day on which it has passed.
+    the agreed slot of a booking, until the day on which it has passed. The summary of an unfinished request
+    remains for its task.
     """
     pair = row.pair
     kind = work.context.declared_kind(row.pair.kind)
-    has_copy = retracts or was_synchronized(pair)
+    needs_summary = retracts or was_synchronized(pair) or is_unfinished(pair)
     baselines = {
         side: retained_baseline(pair, kind, pair.side(side), work.now) if kind.is_appointment else None
         for side in BOTH
@@ -44,7 +46,7 @@ def erase_bodies(work: WorkingSet, row: PairRow, *, retracts: bool) -> None:
     is_agreed = portal is not None and portal.phase is Phase.BOOKED and portal == value_of(kind, pair.emias)
     for side in BOTH:
         state = pair.side(side)
-        if has_copy:
+        if needs_summary:
             summary = summary_of(kind, state)
             if summary and side is Side.EMIAS and state.current is not None:
                 summary = replace(summary, findings=work.context.marks(pair.kind).findings_digest(state.doc))
@@ -72,7 +74,7 @@ def erase_closed(work: WorkingSet, row: PairRow) -> None:
         _keep_only(work, pair, {})
     elif is_kept_for_task(work, row):
         rechecks.add(work.tx, pair.id, work.now + TASK_RECHECK_SECONDS)
-    elif not pair.requested:
+    elif not (pair.requested and kind.is_appointment):
         _keep_only(work, pair, _slots_of_unsent_deletion(work, row, kind))
 
 

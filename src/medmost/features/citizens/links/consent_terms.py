@@ -23,6 +23,7 @@ from medmost.domain.consent_scope import Scope
 from medmost.domain.errors import Fatal
 from medmost.domain.kinds import Kind
 from medmost.domain.record import Side
+from medmost.domain.requests import REQUEST
 from medmost.features.citizens.links.consent_template import (
     LANGUAGES,
     Template,
@@ -63,6 +64,10 @@ class Terms(msgspec.Struct, frozen=True, kw_only=True):
         return [kind for kind in self.kinds if kind.personal and kind.channel != "none"]
 
     @property
+    def answers_requests(self) -> bool:
+        return any(kind.name == REQUEST for kind in self.sent_kinds)
+
+    @property
     def recipients(self) -> list[str]:
         """The keys of `SERVICES` that receive personal data."""
         used = {kind.channel for kind in self.sent_kinds} | ({"ferzl"} if self.ferzl else set())
@@ -99,6 +104,10 @@ _RETRACTIONS = _(
 )
 """Not a phrase of the template, because a new phrase would change the digest of every custom template."""
 _FORWARDING = _("processing appointments that the citizen books through Gosuslugi. Legal basis: {basis}")
+_REQUESTS = _("forwarding open requests from Gosuslugi and returning their statuses. Legal basis: {basis}")
+_RETAINED_REQUESTS = _(
+    "requests that were forwarded on that basis, until they are erased at the citizen's request"
+)
 
 
 class _Writer:
@@ -148,6 +157,9 @@ class _Writer:
             retained.append(self.phrase("retained_bookings"))
         elif terms.legal.unlinked_bookings == "forward":
             continues.append(_FORWARDING.format(basis=terms.legal.booking_basis).text(self._lang))
+        if terms.answers_requests and terms.legal.request_basis.strip():
+            continues.append(_REQUESTS.format(basis=terms.legal.request_basis).text(self._lang))
+            retained.append(_RETAINED_REQUESTS.text(self._lang))
         retained += [
             self.phrase("retained_decisions", period=period(keep.decided, self._lang)),
             self.phrase("retained_journal", period=period(keep.journal, self._lang)),

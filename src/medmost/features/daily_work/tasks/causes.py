@@ -9,8 +9,17 @@ from typing import Any, Final, NamedTuple
 from medmost.auth.roles import RIGHTS, Role
 from medmost.domain.consent import Suspension
 from medmost.domain.marks import RESULT
-from medmost.domain.reasons import REPLACED_CANCELLATION, RULES, UNSEEN_NOTE, UNSERVED_FILE, Reason
+from medmost.domain.reasons import (
+    CLINIC_FILE,
+    REPLACED_CANCELLATION,
+    RULES,
+    UNLINKED_REQUEST,
+    UNSEEN_NOTE,
+    UNSERVED_FILE,
+    Reason,
+)
 from medmost.domain.record import POLICY
+from medmost.domain.requests import REQUEST
 from medmost.domain.states import Loss
 from medmost.features.daily_work.tasks.schemas import Task
 from medmost.i18n.choices import REASON_LABELS
@@ -437,6 +446,28 @@ CAUSES: Final = {
             "patient cannot see it. If it affects a result, correct the report."
         ),
     ),
+    UNLINKED_REQUEST: Cause(
+        Label("requests or decisions are not delivered, because the patient has no link"),
+        "MM-LINK-REQUESTS",
+        Label(
+            "Set legal.request_basis and restart medmost to forward them. If it is set, check the rollout "
+            "stage, and that the patient's policy describes the same person in both systems. If staff answer "
+            "these requests in another way, dismiss them."
+        ),
+        hides=False,
+    ),
+    CLINIC_FILE: Cause(
+        Label("a file that the clinic added to a request is not delivered"),
+        "",
+        Label(
+            "The file stays in the clinic's request, but medmost cannot send it to Gosuslugi. Have the "
+            "clinic give it to the applicant in another way, and then dismiss the request."
+        ),
+        hides=False,
+        request=Label(
+            "Applicants do not receive the files that you add to requests. Send them in another way."
+        ),
+    ),
     "entry": Cause(
         Label("double entry differs"),
         "",
@@ -453,7 +484,9 @@ CAUSES: Final = {
     ),
 }
 """By code, the most urgent first."""
-DISMISSIBLE: Final = {UNSEEN_NOTE: RESULT, REPLACED_CANCELLATION: "request"}
+FLAGGED: Final = {UNSEEN_NOTE: RESULT, REPLACED_CANCELLATION: REQUEST}
+"""The causes that are flags of a pair, which a dismissal clears. The other causes are accepted instead."""
+DISMISSIBLE: Final = FLAGGED | {UNLINKED_REQUEST: REQUEST, CLINIC_FILE: REQUEST}
 """The causes that an operator dismisses without a reason, with their data types."""
 CAUSE_LABELS: Final = Choices({name: cause.label for name, cause in CAUSES.items()})
 CAUSE_ADVICE: Final = Choices({name: cause.advice for name, cause in CAUSES.items()})

@@ -13,13 +13,14 @@ from msgspec import structs
 from medmost.auth.roles import Role
 from medmost.domain.consent import Suspension
 from medmost.domain.kinds import DOUBLE_ENTRY_KINDS
+from medmost.domain.reasons import CLINIC_FILE
 from medmost.domain.record import POLICY, Side
 from medmost.domain.states import Loss
 from medmost.features.daily_work.tasks import store
 from medmost.features.daily_work.tasks.causes import (
     CAUSES,
     CRITICAL,
-    DISMISSIBLE,
+    FLAGGED,
     MINOR,
     SERIOUS,
     SEVERITIES,
@@ -45,7 +46,7 @@ IDENTITY_REVIEW: Final = Problem("identity", POLICY, "review")
 """The key of the task in which an operator confirms an identity, and a consent officer then the link."""
 OTHER_ZONE: Final = Problem("invalid", "", "zone")
 """The key of the task for all visits and slots outside Moscow's time zone."""
-PER_CLINIC: Final = (Party.CLINIC, *DISMISSIBLE)
+PER_CLINIC: Final = (Party.CLINIC, *FLAGGED, CLINIC_FILE)
 """The causes in the keys of the tasks that each clinic has for itself. The key's detail is the clinic."""
 
 _MAPPING_ERRORS: Final = ("unknown_code", "unmapped", "failed")

@@ -16,7 +16,7 @@ from medmost.features.citizens.links.evidence import differing_attributes
 from medmost.features.common.clinic_names import clinic_names
 from medmost.features.common.service import append_journal_entry, resolve_kinds
 from medmost.features.daily_work.tasks import grouping, letters, snapshot, store, titles
-from medmost.features.daily_work.tasks.causes import DISMISSIBLE, SENTENCE, can_work_on
+from medmost.features.daily_work.tasks.causes import DISMISSIBLE, FLAGGED, SENTENCE, can_work_on
 from medmost.features.daily_work.tasks.grouping import TaskFilter, TaskGroups
 from medmost.features.daily_work.tasks.schemas import (
     LETTER_WAIT_DAYS,
@@ -325,7 +325,7 @@ def _acceptable(tx: Transaction, app: App, request: AcceptRecords) -> list[task_
 async def accept_records(app: App, request: AcceptRecords) -> int:
     """Remove records that are not in the source system, or have a dismissible cause, from their task.
 
-    The records do not change. A dismissal needs no reason, and a new event lists the record again.
+    The records do not change. A dismissal needs no reason, and lasts until its cause occurs again.
 
     Raises:
         Fatal: MM-TASK-INPUT if there is no reason or no such record, or if the task has changed.
@@ -343,16 +343,16 @@ async def accept_records(app: App, request: AcceptRecords) -> int:
                 return 0
         elif request.task and len(items) != request.count:
             raise Fatal("MM-TASK-INPUT", _("the task's records have changed: review them and try again"))
-        foreign = [key for key in items if key[1] not in DISMISSIBLE]
-        if foreign and not reason:
+        if not reason and any(key[1] not in DISMISSIBLE for key in items):
             raise Fatal("MM-TASK-INPUT", _("enter the reason why these records can stay as they are"))
         if not items:
             raise Fatal("MM-TASK-INPUT", _("select at least one record that can be accepted or dismissed"))
-        if noted := [key[0] for key in items if key[1] in DISMISSIBLE]:
+        if noted := [key[0] for key in items if key[1] in FLAGGED]:
             work = UnitOfWork(tx, app.context, "task.dismiss")
             releases.dismiss(work, noted)
             finish(work, actor=request.actor)
-        store.start_wait(tx, foreign, now, ACCEPTED, author=request.actor, reason=reason)
+        accepted = [key for key in items if key[1] not in FLAGGED]
+        store.start_wait(tx, accepted, now, ACCEPTED, author=request.actor, reason=reason)
         append_journal_entry(tx, app, {"act": "task.accept", "actor": request.actor, "count": len(items)})
         return len(items)
 

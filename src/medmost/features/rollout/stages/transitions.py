@@ -15,7 +15,9 @@ from msgspec.structs import replace
 
 from medmost.config.settings import GateSettings
 from medmost.domain.errors import Fatal
+from medmost.domain.reasons import UNLINKED_REQUEST
 from medmost.domain.record import BOTH
+from medmost.domain.requests import REQUEST
 from medmost.domain.rollout import criteria
 from medmost.domain.rollout.criteria import Count, TrialStatistics
 from medmost.domain.rollout.stages import SHARES, Stage, stage_named, trial_of
@@ -29,7 +31,7 @@ from medmost.store.controls import stages as kind_stages
 from medmost.store.controls.safety_stops import SafetyStopRow
 from medmost.store.controls.trials import Trial
 from medmost.store.history import events, journal
-from medmost.store.records import deliveries, wakeups
+from medmost.store.records import deliveries, rechecks, wakeups
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context
 from medmost.sync.stops import safety_stops as safety_stop_checks
@@ -232,6 +234,8 @@ def apply(
 def _store_stage(tx: Transaction, kind: str, stage: Stage) -> None:
     kind_stages.set_stage(tx, kind, stage)
     trials.withdraw(tx, kind)
+    if kind == REQUEST and stage.share:  # it may now include the requests that wait to be forwarded
+        rechecks.add_with_cause(tx, kind, UNLINKED_REQUEST)
     # A correction that the stage no longer permits becomes a retraction (rule: trials-withdraw).
     if stage.share < Stage.FULL.share:
         deliveries.end_backoff_of_replacements(tx, kind)

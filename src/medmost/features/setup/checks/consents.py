@@ -135,6 +135,15 @@ def _check_legal_bases(terms: Terms) -> Iterator[CheckFinding]:
         )
 
 
+def check_request_basis(terms: Terms) -> Iterator[CheckFinding]:
+    if terms.answers_requests and not terms.legal.request_basis.strip():
+        yield _finding(
+            "MM-LINK-REQUESTS",
+            _("requests of patients without a link do not reach the clinic"),
+            _("state the basis in {names}").format(names="legal.request_basis"),
+        )
+
+
 def _finding(code: str, text: Message, todo: Message, severity: Severity = "warning") -> CheckFinding:
     return CheckFinding.create(
         code=code,

@@ -23,6 +23,7 @@ from medmost.features.setup.checks.consents import (
     check_consents,
     check_expiring_consents,
     check_recreated_links,
+    check_request_basis,
 )
 from medmost.features.setup.checks.federal_services import check_services
 from medmost.features.setup.checks.findings import general_finding
@@ -84,6 +85,7 @@ async def _check_systems(app: App, progress: Progress) -> CheckedSystems:
     report.findings += await check_standbys(app)
     terms = terms_of(app.config, app.context.mappings)
     report.findings += await app.database.read_long(partial(check_consents, terms=terms))
+    report.findings += check_request_basis(terms)
     report.findings += await app.database.read_long(partial(check_recreated_links, cipher=app.context.cipher))
     report.findings += await app.database.read_long(partial(check_expiring_consents, context=app.context))
     report.findings += await app.database.read(partial(_in_person_findings, app=app))

@@ -138,6 +138,7 @@ async def test_registration_is_resumable_and_idempotent(registration: Registrati
     }
     assert severities.pop("MM-CHECK-SIGNER") == "warning"  # the signature is accepted, but is not GOST
     assert severities.pop("MM-LINK-BASIS") == "warning"  # the legal basis is not part of the registration
+    assert severities.pop("MM-LINK-REQUESTS") == "warning"
     assert severities.pop("MM-CHECK-IN-PERSON") == "warning"  # nor are the dictionaries
     assert set(severities.values()) == {"ok"}, findings
 

@@ -1,0 +1,111 @@
+"""Rules for requests: which ones still need a delivery, and which of their files belong to the clinic."""
+
+from __future__ import annotations
+
+from hashlib import sha256
+from typing import Any, Final, NamedTuple
+
+from medmost.domain.current_status import CANCELED
+from medmost.domain.history import Row
+from medmost.domain.record import Fields, Pair, SideState
+from medmost.domain.states import Presence
+
+REQUEST: Final = "request"
+FILES: Final = "files"
+_DRAFT: Final = 0
+_DIGEST_BYTES: Final = 4
+
+
+class Progress(NamedTuple):
+    """What medmost may know about a request without a consent. Both are empty for a draft."""
+
+    is_open: bool = False
+    decision: bytes | None = None  # the digest of the final status
+
+
+def progress_in(kind: str, fields: Fields) -> Progress:
+    """Return the progress of a request. The last row of its history is the current status."""
+    rows = fields.get("history") if kind == REQUEST else None
+    if not rows or (status := rows[-1].get("status_id")) == _DRAFT:
+        return Progress()
+    if not (rows[-1].get("final") or status == CANCELED):
+        return Progress(is_open=True)
+    return Progress(decision=sha256(f"{fields.get('order_id')} {status}".encode()).digest()[:_DIGEST_BYTES])
+
+
+def progress_of(state: SideState) -> Progress:
+    """Return the progress of one side of a request, from its values or from its summary."""
+    if state.current is not None:
+        return progress_in(REQUEST, state.current)
+    summary = state.summary
+    if state.presence != Presence.HERE or summary is None or summary.version != state.version:
+        return Progress()
+    return Progress(summary.is_open, summary.decision)
+
+
+def is_unfinished(pair: Pair) -> bool:
+    """Return whether a pair is a request that is open at the portal, or that has ended differently there."""
+    if pair.kind != REQUEST:
+        return False
+    portal = progress_of(pair.gosuslugi)
+    clinic = progress_of(pair.emias)
+    return portal.is_open or (any(portal) and any(clinic) and portal != clinic)
+
+
+class MergedFiles(NamedTuple):
+    """The files that the clinic's request must have, and those of them that the clinic has added."""
+
+    files: list[Row]
+    added: list[Row]
+
+
+def merge_files(portal: list[Row] | None, clinic: list[Row] | None, earlier: list[Row] | None) -> MergedFiles:
+    """Apply the applicant's files to the clinic's list (rule: clinic-keeps-its-files).
+
+    `earlier` contains the portal's files when the lists were last in sync, or is None if they never were.
+    """
+    missing = list(portal or ())
+    is_exact = [_take(missing, file) for file in clinic or ()]
+    kept = list(portal or ())
+    removed = [file.get("name") for file in earlier or () if not _take(kept, file)]
+    merged = MergedFiles([], [])
+    for file, is_applicants in zip(clinic or (), is_exact, strict=True):
+        name = file.get("name")
+        was_sent = earlier is None or any(other.get("name") == name for other in earlier)
+        namesake = next((other for other in missing if other.get("name") == name), None)
+        if is_applicants:
+            merged.files.append(file)
+        elif was_sent and namesake is not None:
+            missing.remove(namesake)
+            _take(removed, name)
+            merged.files.append(namesake)
+        elif not _take(removed, name):
+            merged.files.append(file)
+            merged.added.append(file)
+    merged.files.extend(missing)
+    return merged
+
+
+def _take(items: list[Any], item: object) -> bool:
+    """Remove one occurrence of an item, and return whether there was one."""
+    if item not in items:
+        return False
+    items.remove(item)
+    return True
+
+
+def files_of(pair: Pair) -> MergedFiles:
+    portal = pair.gosuslugi
+    baseline = portal.baseline or {}
+    earlier = baseline[FILES] or [] if FILES in baseline else None
+    return merge_files((portal.current or {}).get(FILES), (pair.emias.current or {}).get(FILES), earlier)
+
+
+def has_clinic_files(pair: Pair) -> bool:
+    """Return whether a pair is a request to which the clinic has added a file."""
+    return pair.kind == REQUEST and pair.gosuslugi.current is not None and bool(files_of(pair).added)
+
+
+def has_applicants_files(portal: Fields, clinic: Fields) -> bool:
+    """Return whether the clinic's request has every file of the order, whatever else it has."""
+    return merge_files(portal.get(FILES), clinic.get(FILES), None).files == (clinic.get(FILES) or [])

@@ -1,0 +1,66 @@
+"""Forward the request of a patient without a link, and tell the clinic who has applied."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from medmost.domain.horizon import DAY_SECONDS
+from medmost.domain.reasons import BLOCKING, UNLINKED_REQUEST, Reason
+from medmost.domain.record import Fields, Side
+from medmost.domain.requests import REQUEST, is_unfinished
+from medmost.domain.states import Presence
+from medmost.store.records import rechecks
+from medmost.store.records.pairs import PairRow
+from medmost.store.transaction import Transaction
+from medmost.sync.pairs.authorization import visibility_of
+from medmost.sync.pairs.context import Context
+from medmost.sync.pairs.portal_bookings import forward, is_patient_identified
+from medmost.sync.pairs.unit_of_work import UnitOfWork
+from medmost.sync.pairs.working_set import WorkingSet
+
+MIN_RECHECK_SECONDS: Final = 60.0
+RECHECK_SHARE: Final = 0.25
+"""The delay before the next identity check, as a share of the time for which a request has waited."""
+
+
+def forward_request(work: UnitOfWork, row: PairRow) -> None:
+    """Synchronize an unfinished request without a link, if `legal.request_basis` permits it.
+
+    A request that fails the checks is checked again later, because its patient's card may be on its way.
+    """
+    pair = row.pair
+    context = work.context
+    if pair.requested or not (context.request_basis and context.answers_requests and is_unfinished(pair)):
+        return
+    blocks = visibility_of(work, row).reasons & BLOCKING
+    can_reach_clinic = Side.EMIAS in context.kind(REQUEST).creates or pair.emias.presence == Presence.HERE
+    if Reason.NO_CONSENT not in blocks or not can_reach_clinic:
+        return
+    is_in_stage = work.stages[REQUEST].stage.writes(row.bucket)
+    if blocks == {Reason.NO_CONSENT} and is_in_stage and is_patient_identified(work, row):
+        forward(work, row, context.request_basis)
+        return
+    waited_seconds = work.now - row.observed_at.get(Side.GOSUSLUGI.value, work.now)
+    delay_seconds = min(max(waited_seconds * RECHECK_SHARE, MIN_RECHECK_SECONDS), DAY_SECONDS)
+    rechecks.add(work.tx, pair.id, work.now + delay_seconds)
+
+
+def recheck_unlinked_requests(tx: Transaction, context: Context) -> None:
+    """Plan the requests of the task again, because the settings may have changed."""
+    if REQUEST in context.mappings and (context.request_basis or not context.answers_requests):
+        rechecks.add_with_cause(tx, REQUEST, UNLINKED_REQUEST)
+
+
+def applicant_fields(work: WorkingSet, row: PairRow) -> Fields:
+    """Return the applicant's account and its relation to the patient, for a new request at the clinic."""
+    if row.pair.kind != REQUEST:
+        return {}
+    # An earlier release has stored the document without this field.
+    order = work.context.mappings[REQUEST].read(Side.GOSUSLUGI, row.pair.gosuslugi.doc or {}).fields
+    account = order.get("order_owner")
+    link = work.link(row.patient_index)
+    if account is None or link is None or link.suspension is not None or not link.account:
+        relation = "unknown"
+    else:
+        relation = "linked" if link.account == account else "other"
+    return {"applicant_account": account, "applicant_relation": relation}

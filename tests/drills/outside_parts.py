@@ -29,6 +29,7 @@ from medmost.systems.signing.signer import make_signer
 from medmost.systems.soap.envelope import build_envelope, read_message
 from simulation import documents
 from simulation.lasting_installation import PATIENTS
+from simulation.request_statuses import with_portal_row
 from simulation.transport import Headers
 from support.documents import clinic
 from support.documents.samples import samples
@@ -170,11 +171,8 @@ class FailingSite(Site):
 
     def _show_status(self, message):
         for ref in message.all("orderId"):
-            order = self.portal.doc("requests", ref)["order"]
             row = {"id": 900, "statusId": 3, "title": "Исполнено", "date": message.all("eventDate")[0]}
-            self.portal.user_update(
-                "requests", ref, {"order": order | {"statuses": [*order["statuses"], row]}}
-            )
+            self.portal.user_update("requests", ref, with_portal_row(self.portal.doc("requests", ref), row))
 
     async def _register_documents(self, stop):
         while not stop.is_set():
@@ -223,7 +221,7 @@ class FailingSite(Site):
 
     async def complete_request(self):
         order = documents.new_document("gosuslugi", "requests", PATIENTS[0], (7000, 1), {"comment": "c"})
-        self.portal.user_create("requests", orjson.loads(orjson.dumps(order).replace(b"-11-20", b"-11-17")))
+        self.portal.user_create("requests", order)
         emias = self.clinic.system
         await self.until(lambda: emias.live_refs("requests"), 600)
         at = datetime.fromtimestamp(int(time.time()), MOSCOW).isoformat()

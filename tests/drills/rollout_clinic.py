@@ -12,6 +12,7 @@ from itertools import count
 from drills.harness import DAY, HOUR, MINUTE
 from simulation import documents
 from simulation.lasting_installation import DOCTOR
+from simulation.request_statuses import with_portal_row
 from simulation.system_model import EPOCH, matches, moscow
 
 PORTAL, EMIAS = documents.BOTH
@@ -266,10 +267,11 @@ class RolloutUsers:
         def action(side):
             rows = self.records(side, "requests", patient)
             (row,) = (row for row in rows if documents.natural_key(side, "requests", row.doc) == str(number))
-            path = "order.statuses" if side == PORTAL else "history"
-            step = {"id": number * 10, "date": now} if side == PORTAL else {"id": f"s{number}", "at": now}
-            history = [*documents.get(row.doc, path), status | step]
-            self.systems[side].user_update("requests", row.ref, documents.put(row.doc, path, history))
+            if side == PORTAL:
+                doc = with_portal_row(row.doc, status | {"id": number * 10, "date": now})
+            else:
+                doc = row.doc | {"history": [*row.doc["history"], status | {"id": f"s{number}", "at": now}]}
+            self.systems[side].user_update("requests", row.ref, doc)
 
         self._enter("request", patient, first_side, action)
 

@@ -88,6 +88,7 @@ CASES = {
     "both systems refuse": ("2@1#a 4@6#b", "2@1<a 4@5#x", "4, portal 4, clinic 4"),
     "both systems cancel": ("2@1#a 9@6#b", "2@1<a 10@5#x", "10, portal 10, clinic 9"),
     "another program sent the decision": ("3@5#a 4@6#b", "3@5#x", "3, clinic 4, repeat, task"),
+    "an old, answered cancellation": ("9@4#a 3@5#b", "3@5#x", "3, clinic 9"),
     "a receipt after a decision": ("21@1#a 2@6#b", "21@1<a 3@5#x", "3, portal 3, clinic 2"),
     "a receipt after a status": ("21@1#a 2@6#b", "21@1<a 6@5#x", "6, portal 6, clinic 2"),
     "a receipt alone": ("21@1#a 2@6#b", "21@1<a", "2, clinic 2"),

@@ -16,7 +16,7 @@ from medmost_stand.data.system import System
 from medmost_stand.gosuslugi.orders.services import DEPARTMENT, DEPARTMENT_NAME
 from medmost_stand.gosuslugi.wire import policy_of
 
-FINAL = frozenset({3, 4, 5, 22, 24})  # Terminal statuses.
+FINAL = frozenset({3, 4, 5, 10, 22, 24})  # Terminal statuses.
 CANCELLABLE = frozenset({17, 21, 2})
 SUBMITTED = (  # The recorded sequence, which takes the real portal a few seconds.
     (0, "Черновик заявления"),

@@ -51,6 +51,8 @@ def change_status(side: str, doc: Doc, number: int, now: float, *, ends: bool) -
     if side == "gosuslugi":
         if current["statusId"] in (*DECISIONS, CANCELING):
             return None
+        # The portal's own rows stay in order even if its clock is set back.
+        at = max(at, *(row["date"] for row in rows(side, doc) if not row.get("originRowId")))
         status = CANCELING if ends or rng.random() < 0.2 else 17
         row = text | {"id": 7_000_000 + number, "statusId": status, "date": at}
         return "canceled" if status == CANCELING else "resubmitted", with_portal_row(doc, row)

@@ -10,6 +10,7 @@ import re
 from datetime import datetime
 
 import pytest
+from msgspec.structs import replace
 
 from medmost.domain import decisions
 from medmost.domain.current_status import (
@@ -22,6 +23,7 @@ from medmost.domain.current_status import (
 from medmost.domain.history import own_origin, row_identifier
 from medmost.domain.kinds import Field, Kind, Style
 from medmost.domain.merge import merge
+from medmost.domain.reasons import standing_cause
 from medmost.domain.record import Pair, Side, SideState
 from medmost.domain.restores import rewind_side
 
@@ -189,6 +191,16 @@ def test_row_that_an_operator_left_is_not_sent_again() -> None:
     assert writes(pair) == {"gosuslugi": "2 3"}
     pair.row_channels = sent("3@5", "exchange")
     assert writes(pair) == {}
+
+
+def test_authoritative_portal_gets_no_status() -> None:
+    assert not merge(pair_of("2@1#a", "2@1<a 3@5#x"), replace(KIND, source=Side.GOSUSLUGI)).writes
+
+
+def test_replaced_cancellation_has_a_task() -> None:
+    pair = pair_of("2@1#a 9@6#b", "2@1<a 3@5#x")
+    pair.has_replaced_cancellation = merge(pair, KIND).replaces_cancellation
+    assert standing_cause(pair) == "replaced_cancellation"
 
 
 STUCK = ("3@2#a<x 3@6#c<r 3@7#d<s 3@8#e<t 4@5#b", "4@5<b 3@2#x")

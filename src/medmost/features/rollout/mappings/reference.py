@@ -173,7 +173,7 @@ MEANINGS: dict[tuple[str, str], Message] = {
     ("Place", "writes"): _("`false` makes the field read-only"),
     ("Place", "reason"): _("The reason why the field is read-only"),
     ("Place", "copies"): _("Additional paths that are written but never read"),
-    ("Place", "last"): _("For `grow`: the paths at which the record repeats its last row"),
+    ("Place", "last"): _("For `grow`: the paths at which the record names its current row"),
     ("CodeRule", "gosuslugi"): _("The value in Gosuslugi"),
     ("CodeRule", "emias"): _("The value in EMIAS: text, a number, `true` or `false`"),
     ("Forms", "writes"): _("The value to write"),

@@ -64,24 +64,24 @@ def merge_files(portal: list[Row] | None, clinic: list[Row] | None, earlier: lis
 
     `earlier` contains the portal's files when the lists were last in sync, or is None if they never were.
     """
+    files = dict(enumerate(clinic or ()))
     missing = list(portal or ())
-    is_exact = [_take(missing, file) for file in clinic or ()]
-    kept = list(portal or ())
-    removed = [file.get("name") for file in earlier or () if not _take(kept, file)]
+    sent = list(missing if earlier is None else earlier)
+    # Equal rows are matched first, because the clinic's file can have the same name as the applicant's.
+    current = {index for index, file in files.items() if _take(missing, file)}
+    applicants = current | {index for index, file in files.items() if _take(sent, file)}
+    names = [file.get("name") for file in sent]
     merged = MergedFiles([], [])
-    for file, is_applicants in zip(clinic or (), is_exact, strict=True):
+    for index, file in files.items():
         name = file.get("name")
-        was_sent = earlier is None or any(other.get("name") == name for other in earlier)
-        namesake = next((other for other in missing if other.get("name") == name), None)
-        if is_applicants:
+        if index in current:
             merged.files.append(file)
-        elif was_sent and namesake is not None:
-            missing.remove(namesake)
-            _take(removed, name)
-            merged.files.append(namesake)
-        elif not _take(removed, name):
+        elif index not in applicants and not _take(names, name):
             merged.files.append(file)
             merged.added.append(file)
+        elif replacement := next((other for other in missing if other.get("name") == name), None):
+            missing.remove(replacement)
+            merged.files.append(replacement)
     merged.files.extend(missing)
     return merged
 

@@ -59,6 +59,7 @@ def test_other_kind_is_never_unfinished() -> None:
         ([FORM], [NOTICE], [FORM], [NOTICE, FORM], [NOTICE]),
         ([], [FORM, NOTICE], [FORM], [NOTICE], [NOTICE]),
         ([FORM], [STAMPED, FORM], [FORM], [STAMPED, FORM], [STAMPED]),
+        ([], [STAMPED, FORM], [FORM], [STAMPED], [STAMPED]),
         ([FORM], [STAMPED], [], [STAMPED, FORM], [STAMPED]),
         ([NEW_FORM], [FORM, STAMPED], [FORM], [NEW_FORM, STAMPED], [STAMPED]),
         ([FORM], [STAMPED, NOTICE], None, [FORM, NOTICE], [NOTICE]),

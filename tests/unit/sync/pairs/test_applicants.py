@@ -328,3 +328,10 @@ async def test_clinics_file_stays_and_has_a_task(desk):
         await desk.wait()
         assert desk.requests()[0]["files"] == [notice, *files]
     assert (await desk.tasks(), await desk.env.states("request")) == ([], {"level": 1})
+
+
+def test_file_keeps_its_link_if_another_file_with_its_name_is_removed():
+    mapping = mappings()["request"]
+    form, stamped = ({"fileName": "form.pdf", "fileSize": size, "link": size} for size in (1, 2))
+    kept = mapping.read(Side.EMIAS, {"files": [stamped]}).fields["files"]
+    assert mapping.write(Side.EMIAS, {"files": kept}, {"files": [form, stamped]}) == {"files": [stamped]}

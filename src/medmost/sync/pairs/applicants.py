@@ -1,4 +1,4 @@
-"""Forward the request of a patient without a link, and tell the clinic who has applied."""
+"""Forward the booking or request of a patient without a link, and tell the clinic who has applied."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from typing import Final
 
 from medmost.domain.horizon import DAY_SECONDS
 from medmost.domain.reasons import BLOCKING, UNLINKED_REQUEST, Reason
-from medmost.domain.record import Fields, Side
+from medmost.domain.record import BOTH, Fields, Side
 from medmost.domain.requests import REQUEST, is_unfinished
 from medmost.domain.states import Presence
 from medmost.store.records import rechecks
@@ -14,13 +14,23 @@ from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.authorization import visibility_of
 from medmost.sync.pairs.context import Context
-from medmost.sync.pairs.portal_bookings import forward, is_patient_identified
+from medmost.sync.pairs.portal_bookings import is_patient_identified
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.sync.pairs.working_set import WorkingSet
 
 MIN_RECHECK_SECONDS: Final = 60.0
 RECHECK_SHARE: Final = 0.25
 """The delay before the next identity check, as a share of the time for which a request has waited."""
+
+
+def forward(work: UnitOfWork, row: PairRow, basis: str) -> None:
+    """Synchronize this one record without a link. The values that were not stored are read again."""
+    pair = row.pair
+    pair.requested = True
+    work.add_journal_note("basis", basis)
+    for side in BOTH:
+        if pair.side(side).is_unread:
+            work.request_read(pair.kind, side, pair.side(side).ref or "")
 
 
 def forward_request(work: UnitOfWork, row: PairRow) -> None:

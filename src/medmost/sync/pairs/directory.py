@@ -13,12 +13,9 @@ from weakref import WeakKeyDictionary
 from medmost.crypto.cipher import Cipher
 from medmost.domain.kinds import Kind
 from medmost.domain.merge import MergeResult, PlannedWrite
-from medmost.domain.record import UNKNOWN_PARENT, Pair, Side, SideState
-from medmost.domain.states import Hold, Presence
+from medmost.domain.record import UNKNOWN_PARENT, Pair, Side
 from medmost.store.records import referenced_organizations
-from medmost.store.records.pairs import PairRow
 from medmost.sync.pairs.context import MappedObservation
-from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.sync.pairs.working_set import WorkingSet
 
 ORGANIZATION: Final = "organization"
@@ -48,7 +45,7 @@ def plan_for_directory(work: WorkingSet, pair: Pair, kind: Kind, merged: MergeRe
     copy = pair.gosuslugi.current
     if write is None or copy is None:
         return
-    if "oid" in write.fields and _has_new_oid(pair) and _must_stay(work, pair):
+    if "oid" in write.fields and has_new_oid(pair) and must_stay(work, pair):
         del merged.writes[Side.GOSUSLUGI]  # a record has just named the OID, so the pair is planned again
     elif write.op == "put":  # the copy's own reference would make Gosuslugi reject any update
         for gap in pair.emias.gaps:
@@ -56,20 +53,20 @@ def plan_for_directory(work: WorkingSet, pair: Pair, kind: Kind, merged: MergeRe
                 gap.field
             ):
                 write.fields[gap.field] = None
-    elif write.op == "delete" and kind.name == ORGANIZATION and _must_stay(work, pair):
+    elif write.op == "delete" and kind.name == ORGANIZATION and must_stay(work, pair):
         del merged.writes[Side.GOSUSLUGI]
         if copy["active"]:
             merged.writes[Side.GOSUSLUGI] = PlannedWrite("put", {"active": False})
 
 
-def _must_stay(work: WorkingSet, organization: Pair) -> bool:
+def must_stay(work: WorkingSet, organization: Pair) -> bool:
     """Return whether records may name the OID of a copy that can be made inactive."""
     copy = organization.gosuslugi.current or {}
     can_be_inactive = copy.get("active") is not None
     return can_be_inactive and referenced_organizations.may_be_referenced(work.tx, str(copy.get("oid")))
 
 
-def _has_new_oid(pair: Pair) -> bool:
+def has_new_oid(pair: Pair) -> bool:
     """Return whether the clinic has changed an organization's OID, and the copy still has the former one."""
     source = pair.emias
     copy = pair.gosuslugi
@@ -78,36 +75,3 @@ def _has_new_oid(pair: Pair) -> bool:
     is_being_sent = copy.sent is not None and "oid" in copy.sent.fields
     former = (source.baseline or {}).get("oid")
     return not is_being_sent and source.current.get("oid") != former == copy.current.get("oid")
-
-
-def leave_former_oid(work: UnitOfWork, row: PairRow) -> PairRow | None:
-    """Move the clinic's record to the pair of its new OID, and return that pair. The caller plans both.
-
-    The former pair is left as after a deletion. If an OID returns, so does its inactive copy.
-    """
-    pair = row.pair
-    source = pair.emias
-    if pair.kind != ORGANIZATION or source.current is None or not pair.holds <= {Hold.DUPLICATE}:
-        return None
-    has_copy = pair.gosuslugi.presence != Presence.NEVER or pair.gosuslugi.sent is not None
-    key = work.context.key_index(work.context.kind(ORGANIZATION), source.current)
-    if key is None or (has_copy and not _has_new_oid(pair)):
-        return None
-    work.preload_keys(ORGANIZATION, [key])
-    others = [other for other in work.with_key(ORGANIZATION, key) if other is not row]
-    if any(other.pair.emias.presence != Presence.GONE for other in others):
-        return None  # the pairs are held as duplicates, or are two halves of one pair
-    # The copy of a deleted record goes to a new record in `sync.waits.swaps`.
-    successor = next((other for other in others if has_copy or other.pair.emias.ref is None), None)
-    if successor is None and not (has_copy and _must_stay(work, pair)):
-        return None
-    successor = successor or work.new_pair(ORGANIZATION)
-    pair.emias = SideState(presence=Presence.GONE)
-    source.baseline = None
-    successor.pair.emias = source
-    successor.observed_at = successor.observed_at | {Side.EMIAS.value: work.now}
-    for moved in (pair, successor.pair):
-        moved.holds.discard(Hold.DUPLICATE)
-        moved.rejection = None
-    work.bind(ORGANIZATION, Side.EMIAS, source.ref or "", successor.pair.id)
-    return successor

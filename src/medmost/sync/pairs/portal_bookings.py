@@ -10,7 +10,7 @@ from medmost.domain.horizon import starts_at
 from medmost.domain.identity import person_of, same_person
 from medmost.domain.kinds import Kind
 from medmost.domain.reasons import BLOCKING, Reason
-from medmost.domain.record import BOTH, Pair, Side
+from medmost.domain.record import Pair, Side
 from medmost.domain.retractions import was_synchronized
 from medmost.domain.states import Hold, Presence
 from medmost.domain.visibility import Visibility
@@ -19,7 +19,6 @@ from medmost.store.records.pairs import PairRow
 from medmost.sync.pairs.authorization import Access, authorize, visibility_of
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.owners import is_owner_unclear
-from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.sync.pairs.working_set import WorkingSet
 
 
@@ -105,16 +104,6 @@ def is_patient_identified(work: WorkingSet, row: PairRow) -> bool:
         and authorize(work, row.patient_index, row.pair, requested=True) is Access.ALLOWED
         and not is_owner_unclear(work, row)
     )
-
-
-def forward(work: UnitOfWork, row: PairRow, basis: str) -> None:
-    """Synchronize this one record without a link. The values that were not stored are read again."""
-    pair = row.pair
-    pair.requested = True
-    work.add_journal_note("basis", basis)
-    for side in BOTH:
-        if pair.side(side).is_unread:
-            work.request_read(pair.kind, side, pair.side(side).ref or "")
 
 
 def has_note(context: Context, pair: Pair) -> bool:

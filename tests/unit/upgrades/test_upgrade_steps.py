@@ -100,7 +100,8 @@ async def test_passes_that_release_0_11_0_has_finished_read_no_pair(tmp_path, mo
         ("clinics.indexed", "values.cleaned", "quarantine_read.emias", "quarantine_read.gosuslugi"), "done"
     )
     async with memory_env(tmp_path) as env:
-        later = {"upgrade.offered_slots": "done"}  # release 0.11.0 has no such pass
+        # Release 0.11.0 has no such passes.
+        later = dict.fromkeys(("upgrade.offered_slots", "upgrade.unlinked_requests"), "done")
         for name, value in (finished | later | {"lists.noted": "1"}).items():
             await env.database.write(partial(settings.set_setting, name=name, value=value))
         monkeypatch.delattr(indexes.pairs, "ids_in_states")

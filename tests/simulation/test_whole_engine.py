@@ -5,6 +5,7 @@
 
 from __future__ import annotations
 
+import gc
 from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path
@@ -115,9 +116,11 @@ def test_portal_shows_only_the_clinics_appointments(directory: Path) -> None:
 
 @pytest.mark.parametrize("seed", range(40))
 @pytest.mark.ci_variants(first=2)
+@pytest.mark.filterwarnings("ignore:coroutine .* was never awaited")
 def test_citizen_sees_the_clinics_status(seed: int, directory: Path) -> None:
     plan = replace(random_plan(seed, 120), patients=3, collections=("policies", "requests"))
     result = run_plan(replace(plan, forced_faults=("status changed",), forced_rate=3.0), directory)
+    gc.collect()  # a simulated crash can leave a coroutine that has not started
     assert not result.problems
     assert any(name.startswith("status ") for name in +result.actions)
 

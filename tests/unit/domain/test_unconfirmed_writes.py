@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
+from msgspec.structs import replace
 
 from medmost.domain import decisions, pairing
 from medmost.domain.kinds import Field, Kind, Owner, Style
@@ -155,6 +156,19 @@ def test_deferred_write_is_confirmed_once_visible(
     assert (pair.emias.sent is None) is resolved
     has_baseline = resolved and style is not Style.GROW  # only a merge settles a history
     assert ((pair.emias.baseline or {}).get("f") == remote_value) is has_baseline
+
+
+@pytest.mark.parametrize(
+    ("channel", "visible", "resolved"), [("smev3", 1, True), ("smev3", 0, False), ("exchange", 1, False)]
+)
+def test_last_event_confirms_the_statuses_before_it(channel: str, visible: int, resolved: bool) -> None:
+    rows = [{**NEW_ROW, "status_id": 99}, NEW_ROW]
+    pair = Pair(
+        id=1, kind="thing", gosuslugi=side([rows[visible]], sent=write("put", rows)), emias=side(rows)
+    )
+    request = replace(kind(style=Style.GROW), channel=channel)
+    pairing.resolve_unconfirmed_write(pair, request, Side.GOSUSLUGI, in_flight=True, deadline_passed=False)
+    assert (pair.gosuslugi.sent is None) is resolved
 
 
 def test_partly_applied_update_leaves_other_fields_unconfirmed() -> None:

@@ -69,9 +69,10 @@ class StatusEvents:
         self._now = now
 
     async def send_statuses(self, order: str, rows: Sequence[Doc]) -> None:
-        """Send new history rows in order. A status without a code is rejected only if none has one."""
-        for row in [row for row in rows if str(row.get("statusId")) in self._codes] or rows[-1:]:
-            await self.send_status(order, row)
+        """Send new history rows in order. A status without a code is skipped, unless it is the last."""
+        for row in rows:
+            if row is rows[-1] or str(row.get("statusId")) in self._codes:
+                await self.send_status(order, row)
 
     async def send_status(self, order: str, row: Doc) -> None:
         """Send a new history row of a request. Raise `Transient` or `Refused` if СМЭВ does not accept it."""

@@ -246,5 +246,7 @@ async def test_status_without_a_code_does_not_block_another(tmp_path: Path) -> N
     sender = events(tmp_path, transport)
     await sender.send_statuses(ORDER, [ROW | {"statusId": 99}, *ordinary])
     assert len(transport.sent) == len(ordinary)
+    transport = FakeTransport(accepted_response())
     with pytest.raises(Refused, match="99"):
-        await sender.send_statuses(ORDER, [ROW | {"statusId": 99}])
+        await events(tmp_path, transport).send_statuses(ORDER, [ordinary[0], ROW | {"statusId": 99}])
+    assert len(transport.sent) == 1

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from hashlib import sha256
-from typing import Any, Final, NamedTuple
+from typing import Final, NamedTuple
 
 from medmost.domain.current_status import CANCELED
 from medmost.domain.history import Row
@@ -70,13 +70,12 @@ def merge_files(portal: list[Row] | None, clinic: list[Row] | None, earlier: lis
     # Equal rows are matched first, because the clinic's file can have the same name as the applicant's.
     current = {index for index, file in files.items() if _take(missing, file)}
     applicants = current | {index for index, file in files.items() if _take(sent, file)}
-    names = [file.get("name") for file in sent]
     merged = MergedFiles([], [])
     for index, file in files.items():
         name = file.get("name")
         if index in current:
             merged.files.append(file)
-        elif index not in applicants and not _take(names, name):
+        elif index not in applicants and not _take_same_file(sent, file):
             merged.files.append(file)
             merged.added.append(file)
         elif replacement := next((other for other in missing if other.get("name") == name), None):
@@ -86,12 +85,21 @@ def merge_files(portal: list[Row] | None, clinic: list[Row] | None, earlier: lis
     return merged
 
 
-def _take(items: list[Any], item: object) -> bool:
-    """Remove one occurrence of an item, and return whether there was one."""
-    if item not in items:
+def _take(files: list[Row], file: Row) -> bool:
+    """Remove one occurrence of a file, and return whether there was one."""
+    if file not in files:
         return False
-    items.remove(item)
+    files.remove(file)
     return True
+
+
+def _take_same_file(sent: list[Row], file: Row) -> bool:
+    """Like `_take`, for a file that the clinic describes differently. Another size means another file."""
+    for other in sent:
+        sizes = {other.get("size"), file.get("size")} - {None, 0}
+        if other.get("name") == file.get("name") and len(sizes) <= 1:
+            return _take(sent, other)
+    return False
 
 
 def files_of(pair: Pair) -> MergedFiles:

@@ -62,7 +62,11 @@ def test_other_kind_is_never_unfinished() -> None:
         ([], [STAMPED, FORM], [FORM], [STAMPED], [STAMPED]),
         ([FORM], [STAMPED], [], [STAMPED, FORM], [STAMPED]),
         ([NEW_FORM], [FORM, STAMPED], [FORM], [NEW_FORM, STAMPED], [STAMPED]),
-        ([FORM], [STAMPED, NOTICE], None, [FORM, NOTICE], [NOTICE]),
+        ([FORM], [STAMPED], [FORM], [STAMPED, FORM], [STAMPED]),
+        ([], [STAMPED], [FORM], [STAMPED], [STAMPED]),
+        ([FORM], [FORM | {"size": None}, NOTICE], None, [FORM, NOTICE], [NOTICE]),
+        ([FORM], [FORM | {"size": 0}], [FORM], [FORM], []),
+        ([FORM], [FORM | {"mime_type": "application/pdf"}], [FORM], [FORM], []),
     ],
 )
 def test_only_the_applicants_files_follow_the_portal(portal, clinic, earlier, files, added) -> None:

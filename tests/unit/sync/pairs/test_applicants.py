@@ -330,6 +330,19 @@ async def test_clinics_file_stays_and_has_a_task(desk):
     assert (await desk.tasks(), await desk.env.states("request")) == ([], {"level": 1})
 
 
+async def test_file_that_replaces_the_applicants_is_not_overwritten(desk):
+    await desk.start(request_basis=BASIS)
+    await desk.submit()
+    (ref,) = desk.env.gosuslugi.refs("request")
+    form = {"fileName": "form.pdf", "fileSize": 1}
+    order = desk.env.gosuslugi.doc("request", ref)["order"]
+    desk.env.gosuslugi.edit("request", ref, order=order | {"orderAttachmentFiles": [form]})
+    await desk.wait()
+    stamped = form | {"fileSize": 2, "link": "files/1"}
+    await desk.save(files=[stamped])
+    assert (desk.requests()[0]["files"], await desk.tasks()) == ([stamped, form], [("clinic_file", 1)])
+
+
 def test_file_keeps_its_link_if_another_file_with_its_name_is_removed():
     mapping = mappings()["request"]
     form, stamped = ({"fileName": "form.pdf", "fileSize": size, "link": size} for size in (1, 2))

@@ -6,7 +6,7 @@ from typing import Final
 
 from medmost.domain.horizon import DAY_SECONDS
 from medmost.domain.reasons import BLOCKING, UNLINKED_REQUEST, Reason
-from medmost.domain.record import BOTH, Fields, Side
+from medmost.domain.record import BOTH, Fields, Pair, Sent, Side
 from medmost.domain.requests import REQUEST, is_unfinished
 from medmost.domain.states import Presence
 from medmost.store.records import rechecks
@@ -63,7 +63,7 @@ def recheck_unlinked_requests(tx: Transaction, context: Context) -> None:
 
 def applicant_fields(work: WorkingSet, row: PairRow) -> Fields:
     """Return the applicant's account and its relation to the patient, for a new request at the clinic."""
-    if row.pair.kind != REQUEST:
+    if row.pair.kind != REQUEST or row.pair.omits_applicant:
         return {}
     # An earlier release has stored the document without this field.
     order = work.context.mappings[REQUEST].read(Side.GOSUSLUGI, row.pair.gosuslugi.doc or {}).fields
@@ -74,3 +74,15 @@ def applicant_fields(work: WorkingSet, row: PairRow) -> Fields:
     else:
         relation = "linked" if link.account == account else "other"
     return {"applicant_account": account, "applicant_relation": relation}
+
+
+def omit_applicant(context: Context, pair: Pair, sent: Sent) -> bool:
+    """Return whether a rejected create is repeated without the applicant, whom a strict API does not know.
+
+    If that is rejected too, the cause was another one, and the next attempt names the applicant again.
+    """
+    if pair.kind != REQUEST or sent.op != "create":
+        return False
+    fields = context.mappings[REQUEST].read(Side.EMIAS, sent.doc or {}).fields
+    pair.omits_applicant = bool(fields.get("applicant_account") or fields.get("applicant_relation"))
+    return pair.omits_applicant

@@ -273,6 +273,24 @@ async def test_clinic_is_told_whose_account_has_applied(desk):
     assert await desk.env.database.read(drift.active) == []
 
 
+async def test_strict_api_gets_the_request_without_the_applicant(desk):
+    await desk.start(request_basis=BASIS)
+    desk.env.emias.reject_writes("request", when=lambda doc: "applicantRelation" in doc)
+    await desk.submit()
+    await desk.decide(GRANTED)
+    assert (desk.shown(), await desk.tasks()) == (GRANTED, [])
+    assert not any(name.startswith("applicant") for name in desk.requests()[0])
+
+
+async def test_request_that_was_rejected_for_another_reason_names_the_applicant(desk):
+    await desk.start(request_basis=BASIS)
+    desk.env.emias.reject_writes("request", times=2)
+    await desk.submit()
+    assert await desk.env.states("request") == {"refused": 1}
+    await desk.clinic.release("request", "refused")
+    assert desk.requests()[0]["applicantAccount"] == str(ACCOUNT)
+
+
 async def test_overlay_can_omit_the_applicant(desk, tmp_path):
     (overlay := tmp_path / "kinds").mkdir()
     fields = "[{name: applicant_account, emias: null}, {name: applicant_relation, emias: null}]"

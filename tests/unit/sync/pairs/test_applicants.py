@@ -25,7 +25,7 @@ from medmost.features.setup.checks.consents import check_request_basis
 from medmost.mapping.compiler import KindMapping
 from medmost.mapping.later_fields import LATER_FIELDS
 from medmost.store.controls import drift
-from medmost.store.records import pairs
+from medmost.store.records import pairs, rechecks
 from medmost.sync.commit import finish
 from medmost.sync.engine.pruning import prune_batch
 from medmost.sync.pairs.applicants import recheck_unlinked_requests
@@ -366,3 +366,26 @@ def test_file_keeps_its_link_if_another_file_with_its_name_is_removed():
     form, stamped = ({"fileName": "form.pdf", "fileSize": size, "link": size} for size in (1, 2))
     kept = mapping.read(Side.EMIAS, {"files": [stamped]}).fields["files"]
     assert mapping.write(Side.EMIAS, {"files": kept}, {"files": [form, stamped]}) == {"files": [stamped]}
+
+
+async def test_request_that_staff_entered_for_another_patient_is_not_answered(desk):
+    await desk.start()
+    await desk.clinic.register(SECOND, ZOYA)
+    await desk.submit()
+    row = {"id": "r", "statusId": REFUSED, "at": desk.now().isoformat(), "final": True}
+    desk.env.emias.put("request", {"orderId": 100, "policyNumber": SECOND, "history": [row]})
+    await desk.wait()
+    await desk.start(request_basis=BASIS)
+    await desk.env.database.write(
+        lambda tx: rechecks.add(tx, pairs.ids_in_states(tx, ["request"], ["quarantined"], 1)[0], 0)
+    )
+    await desk.wait()
+    assert (desk.shown(), await desk.stores_values()) == (RECEIVED, False)
+
+
+async def test_account_of_a_suspended_link_is_not_called_the_patients(desk):
+    await desk.start(request_basis=BASIS)
+    await desk.clinic.link(FIRST, account=str(ACCOUNT))
+    await desk.env.database.write(lambda tx: tx.execute("UPDATE link SET suspension = 'expired'"))
+    await desk.submit()
+    assert desk.requests()[0]["applicantRelation"] == "unknown"

@@ -116,6 +116,15 @@ def test_two_empty_histories_are_in_sync() -> None:
     assert is_in_sync(Histories([], []))
 
 
+@pytest.mark.parametrize(
+    ("entered", "stored"), [("a" * 3000, "a" * 2048), ("a\r\nb ", "a\nb")], ids=["cut", "spaces"]
+)
+def test_comment_that_the_channel_alters_is_not_repeated(entered, stored) -> None:
+    portal, clinic = log("3@5#b<x"), log("3@5#x")
+    portal[0]["comment"], clinic[0]["comment"] = stored, entered
+    assert outcome(Histories(portal, clinic)) == "3"
+
+
 def test_status_dated_in_the_future_does_not_hide_a_resubmission() -> None:
     histories = Histories(log("17@1#a 17@3#c 15@50#b<x"), log("17@1<a 15@50#x"), saved_at=moment(2))
     assert outcome(histories) == "17, clinic 17, repeat"

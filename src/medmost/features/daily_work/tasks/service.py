@@ -11,6 +11,7 @@ from medmost.app import App
 from medmost.auth import store as accounts
 from medmost.auth.roles import Role
 from medmost.domain.errors import Fatal
+from medmost.domain.reasons import UNSEEN_NOTE
 from medmost.domain.values.moscow_time import start_of_day
 from medmost.features.citizens.links.evidence import differing_attributes
 from medmost.features.common.clinic_names import clinic_names

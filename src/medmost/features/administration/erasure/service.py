@@ -73,7 +73,7 @@ def erasure_effect(tx: Transaction, app: App, request: ErasePerson) -> Effect:
     )
     times = [f"{datetime.fromtimestamp(start, MOSCOW):%d.%m.%Y %H:%M}" for start in starts]
     return Effect(
-        targets=tuple(f"patient {app.context.cipher.erasure_marker(index)}" for index in scope.numbers),
+        targets=_targets(app, scope),
         losses=(
             Loss("visits", visits_warning(times)),
             Loss("booking", BOOKING_ENDS),
@@ -83,6 +83,10 @@ def erasure_effect(tx: Transaction, app: App, request: ErasePerson) -> Effect:
             name=_name(tx, app, known) or "–", number=number
         ),
     )
+
+
+def _targets(app: App, scope: Scope) -> tuple[str, ...]:
+    return tuple(f"patient {app.context.cipher.erasure_marker(index)}" for index in scope.numbers)
 
 
 def _find_patient(tx: Transaction, app: App, number: str) -> tuple[Scope, dict[int, str]]:
@@ -122,14 +126,22 @@ async def erase_person(app: App, request: ErasePerson) -> ErasedPerson:
         Fatal: MM-ERASE-NOBODY if no patient has this number, or MM-ERASE-ACT if the certificate cannot be
             written. MM-KEY-READONLY if the patient's key cannot be removed from the key file.
     """
-    certificate = await app.database.read(lambda tx: _build_certificate(tx, app, request))
+
+    def prepare(tx: Transaction) -> tuple[Effect, ErasureCertificate]:
+        effect = erasure_effect(tx, app, request)
+        effect.check(request.seen)  # no certificate is written without a confirmation
+        return effect, _build_certificate(tx, app, request)
+
+    effect, certificate = await app.database.read(prepare)
     key_file = app.context.cipher.patient_key_file
     if key_file is not None:
         await asyncio.to_thread(key_file.check_writable)
     files = [_certificate_path(app, certificate.id), *([Path(request.file)] if request.file else [])]
     _create_certificates(files, render_certificate(certificate))
     try:
-        entry, erased, remaining = await app.database.write(lambda tx: _erase(tx, app, certificate, request))
+        entry, erased, remaining = await app.database.write(
+            lambda tx: _erase(tx, app, certificate, request, effect)
+        )
     except MedmostError:
         _delete(files)  # nothing was erased
         raise
@@ -212,7 +224,6 @@ def _build_certificate(tx: Transaction, app: App, request: ErasePerson) -> Erasu
     """Collect the data for the certificate before the erasure makes it unreadable."""
     cipher = app.context.cipher
     now = app.context.clock.now()
-    erasure_effect(tx, app, request).check(request.seen)  # no certificate is written without a confirmation
     number = parse.policy_number(request.policy) or request.policy
     scope, known = _find_patient(tx, app, number)
     consents = links.all_for_patients(tx, cipher, scope.numbers)
@@ -260,16 +271,18 @@ def _name(tx: Transaction, app: App, kinds: dict[int, str]) -> str:
 
 
 def _erase(
-    tx: Transaction, app: App, certificate: ErasureCertificate, request: ErasePerson
+    tx: Transaction, app: App, certificate: ErasureCertificate, request: ErasePerson, effect: Effect
 ) -> tuple[str, ErasureEntry, list[int]]:
     """Erase the patient. Return the journal entry, the entry for the recovery log and the remaining cards."""
     cipher = app.context.cipher
     now = app.context.clock.now()
     actor = request.actor
     lock_exclusive(tx)
-    request.confirm(erasure_effect(tx, app, request))
-    patients, deleted_cards, remaining_cards = scope_of(tx, app.context, certificate.policy)
-    ids = [*erasure.pairs_of(tx, patients), *deleted_cards]
+    scope, known = _find_patient(tx, app, certificate.policy)
+    # All other writers wait, so describe the effect again only if the patient's numbers have changed.
+    request.confirm(effect if effect.targets == _targets(app, scope) else erasure_effect(tx, app, request))
+    patients, deleted_cards, remaining_cards = scope
+    ids = list(known)
     consent_marks = ended_consents.erasure_marks(tx, cipher, patients)
     ended_consents.add(tx, consent_marks, now)
     marks, wrong_copies = erase(tx, app.context, patients, name=certificate.id, at=now, by=actor)

@@ -59,7 +59,7 @@ def enumerated_values(values: Sequence[Any]) -> list[FieldState]:
     ]
 
 
-def row(number: int, minute: int, origin: int | None = None, status: int = 2) -> dict[str, Any]:
+def row(number: int, minute: int, origin: int | None = None, status: int = 6) -> dict[str, Any]:
     return {
         "id": str(number),
         "origin": str(origin) if origin else None,
@@ -83,11 +83,11 @@ HISTORIES: list[Any] = [
 ]
 
 
-def marked(state: FieldState) -> Iterator[FieldState]:
+def marked(state: FieldState, chosen: Any) -> Iterator[FieldState]:
     """Yield variants of a state with pending writes, decisions, late writes and an uncertain baseline."""
     for sides in ((GOSUSLUGI,), (EMIAS,), (GOSUSLUGI, EMIAS)):
         yield state._replace(sent=sides)
-        yield state._replace(wanted="z", todo=sides)
+        yield state._replace(wanted=chosen, todo=sides)
         yield state._replace(
             late_g=(state.g,) if GOSUSLUGI in sides else (), late_e=(state.e,) if EMIAS in sides else ()
         )
@@ -132,9 +132,9 @@ def field_cases(states: Sequence[FieldState], name: str = "f", **options: Any) -
 def with_marks(cases: FieldCases, share: int = 1) -> FieldCases:
     """Return the cases with all variants from `marked`, for every `share`-th state."""
     options = {name: value for name, value in cases.spec._asdict().items() if name != "name"}
-    return field_cases(
-        [variant for state in cases.states[::share] for variant in marked(state)], cases.spec.name, **options
-    )
+    chosen = [SECOND] if cases.spec.style == "grow" else "z"
+    states = [variant for state in cases.states[::share] for variant in marked(state, chosen)]
+    return field_cases(states, cases.spec.name, **options)
 
 
 def named(cases: FieldCases, name: str) -> FieldCases:

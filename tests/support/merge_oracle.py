@@ -7,6 +7,7 @@ combines those of its fields. Sides, owners and styles are plain strings.
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from datetime import datetime, timedelta
 from typing import Any, NamedTuple
 
 GOSUSLUGI = "gosuslugi"
@@ -89,7 +90,9 @@ def merge_field(spec: Spec, state: FieldState, later: str | None, kind_source: s
         if not (moved(state.g, state.baseline_g) or moved(state.e, state.baseline_e)):
             return FieldResult(to_g=state.wanted, to_e=state.wanted)
         return IN_SYNC
-    if same(spec, state.g, state.e):
+    if spec.style == "grow":
+        return merge_history(state, later, spec.source or kind_source)
+    if state.g == state.e:
         return IN_SYNC
     if state.unsure:
         return CONFLICT
@@ -104,13 +107,6 @@ def merge_field(spec: Spec, state: FieldState, later: str | None, kind_source: s
 def change(
     spec: Spec, state: FieldState, moves: tuple[bool, bool], later: str | None, kind_source: str | None
 ) -> FieldResult:
-    if spec.style == "grow":
-        merged = union(state.g or [], state.e or [])
-        source = spec.source or kind_source
-        return FieldResult(
-            to_g=UNSET if covers(state.g, merged) or source == GOSUSLUGI else merged,
-            to_e=UNSET if covers(state.e, merged) or source == EMIAS else merged,
-        )
     if moves == (True, True):  # an echo of medmost's own write is not a change
         moves = state.g not in state.late_g, state.e not in state.late_e
         if moves == (False, False):  # if both values are echoes, the sides must still converge
@@ -169,14 +165,50 @@ def covers(have: Sequence[Any] | None, rows: Sequence[Any]) -> bool:
     return all(any(is_same_row(row, mine) for mine in have or ()) for row in rows)
 
 
-def union(a: Sequence[Any], b: Sequence[Any]) -> list[Any]:
-    return sorted([*a, *(row for row in b if not covers(a, [row]))], key=lambda row: (row["at"], row["id"]))
+def merge_history(state: FieldState, later: str | None, source: str | None) -> FieldResult:
+    """Return the result for a history of intermediate statuses. Its last row is the current one."""
+    portal, clinic = state.g or [], state.e or []
+    unsent = [row for row in clinic if not covers(portal, [row])]
+    own = [row for row in portal if not (clinic and row["origin"])]  # a row that medmost sent never returns
+    unseen = [row for row in own if not covers(clinic, [row])]
+    status = (clinic or portal or [None])[-1]
+    if clinic and own and own[-1] in unseen:
+        has_followed = own[-1] is portal[-1] and covers(portal, [status])
+        status = own[-1] if has_followed or status["at"] <= own[-1]["at"] else status
+    is_shown = not portal or portal[-1]["status_id"] == status["status_id"]
+    if portal == clinic or (is_shown and not unsent and not unseen):
+        return IN_SYNC
+    if state.unsure:
+        return CONFLICT
+    is_changed = moved(state.g, state.baseline_g) or moved(state.e, state.baseline_e)
+    saved_at = f"2026-11-23T15:00:0{3 if later == EMIAS else 0}+03:00"
+    if state.wanted != UNSET and not is_changed:
+        if not portal:
+            return FieldResult(to_g=unsent)
+        if EMIAS in state.todo:
+            return FieldResult(
+                to_e=[*clinic, repeated(state.wanted[-1], after(state.wanted[-1], portal + clinic))]
+            )
+        return FieldResult(to_g=[*portal, *(unsent or [repeated(state.wanted[-1], saved_at)])])
+    to_g = unsent or ([repeated(status, saved_at)] if is_changed and not is_shown else [])
+    to_e = [*(row for row in clinic + unseen if row is not status), status]
+    return FieldResult(
+        to_g=portal + to_g if to_g and source != GOSUSLUGI else UNSET,
+        to_e=to_e if unseen and source != EMIAS else UNSET,
+        void=state.wanted != UNSET,
+    )
 
 
-def same(spec: Spec, x: Any, y: Any) -> bool:
-    if spec.style == "grow":
-        return covers(x, y or ()) and covers(y, x or ())
-    return bool(x == y)
+def repeated(status: Mapping[str, Any], at: str) -> dict[str, Any]:
+    return {**status, "id": None, "origin": None, "at": at}
+
+
+def after(status: Mapping[str, Any], rows: Sequence[Any]) -> str:
+    """Return the first time after all rows at which a repetition counts as a new row."""
+    at = datetime.fromisoformat(max(row["at"] for row in rows)) + timedelta(seconds=1)
+    if covers(rows, [repeated(status, at.isoformat())]):
+        at = at.replace(second=0) + timedelta(minutes=1)
+    return at.isoformat()
 
 
 # Records.

@@ -31,14 +31,14 @@ class Authenticator:
     """A TOTP authenticator app. Call `advance` to move on to a new code."""
 
     def __init__(self, env: ConsoleEnv, secret: str) -> None:
-        self.clock = env.backend.context.clock
+        self.started = env.backend.context.clock.now()  # the code must not change during a test
         self.auth = env.console.state.auth
         self.offset_seconds = 0
         self.auth._now = self.now
         self.totp = TOTP(b32decode(secret.replace(" ", "")), 6, SHA1(), 30)  # noqa: S303  # as in TOTP apps
 
     def now(self) -> float:
-        return self.clock.now() + self.offset_seconds
+        return self.started + self.offset_seconds
 
     def current_code(self) -> str:
         return self.totp.generate(int(self.now())).decode()

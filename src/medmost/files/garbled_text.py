@@ -43,6 +43,8 @@ _RARE_IN_WINDOWS: Final = re.compile(
     r"[ЂЃѓЉЊЌЋЏђљњќћџЈ¤¦¬†‡‹›]|„(?!.*[“”])|(?<!\w)[®\xad]|Ґ(?![а-я]{3})|[ЎўЁЄЇ][§©®\xad]"
 )
 _NAME: Final = re.compile(r"\b[А-ЯЁІЇЄҐЎ][а-яёіїєґў]{2,}\b|\b[ІЇЄ]\.")
+_USUAL: Final = re.compile(r"[“„][^“”]+[“”]|[µ°±·]|(?<![А-я])[‰І](?![А-я])|(?<=[А-я]{3})®")
+"""Signs outside the Russian alphabet that a short text in Windows-1251 often has."""
 _CODE_PAGES: Final = ("cp1251", "cp866", "mac_cyrillic", "koi8_r", "iso8859_5")
 _MISREAD_AS: Final = ("cp1251", "cp866", "cp1252")
 _SAVED_AS: Final = ("utf-8", *_CODE_PAGES, "cp855")
@@ -54,6 +56,10 @@ def garbled_line(sample: bytes, code_page: str) -> int | None:
     lines = {number: line for number, line in enumerate(text.splitlines(), 1) if not line.isascii()}
     if not lines:
         return None
+    if any(_RUSSIAN_TEXT.fullmatch(sample.decode(page)) for page in ("cp866", "mac_cyrillic")):
+        for number, line in lines.items():
+            if not _RUSSIAN_TEXT.fullmatch(_USUAL.sub("", _NAME.sub("", line))):
+                return number
     words = list(dict.fromkeys(re.findall(rb"[\x80-\xff]+", sample)))[:_MAX_WORDS]
     lead = _lead_of_another(b" ".join(words), code_page)
     if lead > _CLEAR_LEAD and max(map(len, words)) >= _LONG_WORD:

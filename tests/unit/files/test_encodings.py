@@ -80,6 +80,12 @@ def test_garbled_title_is_rejected(encoding: str, title: str) -> None:
     assert error.value.line == 2
 
 
+@pytest.mark.parametrize("title", ["мкСм/см", "С1q клетки", "CD62Е+ клетки"])
+def test_single_capital_of_the_mac_code_page_is_rejected(title: str) -> None:
+    with pytest.raises(TableError, match="garbled"):
+        decoded(f"code;title\n17;{title}\n".encode("mac_cyrillic"))
+
+
 def test_one_garbled_header_rejects_a_file() -> None:
     """The column would be ignored, and its withdrawals with it."""
     with pytest.raises(TableError, match="garbled"):

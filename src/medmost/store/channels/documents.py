@@ -33,6 +33,18 @@ class DocumentSource(msgspec.Struct, frozen=True):
     codes: dict[str, str]
 
 
+class ReturnReason(msgspec.Struct, frozen=True):
+    """The reason why a doctor must sign a version of a document again.
+
+    Attributes:
+        is_signature_rejected: РЭМД has rejected the doctor's own signature. Otherwise, the file has changed.
+        detail: The reasons of РЭМД for rejecting the signed file, in Russian, or empty if it has not.
+    """
+
+    is_signature_rejected: bool
+    detail: str = ""
+
+
 class DocumentContents(msgspec.Struct, frozen=True, kw_only=True):
     """The encrypted part of a document: its file, required signer and detached signatures (CMS, DER)."""
 
@@ -48,6 +60,7 @@ class DocumentContents(msgspec.Struct, frozen=True, kw_only=True):
     taken: bool = False  # РЭМД acknowledged that message and will send a result
     emdr_id: str = ""  # the registry number in РЭМД
     rejection: str = msgspec.field(default="", name="said")  # the reason why РЭМД rejected it
+    return_reason: ReturnReason | None = None
     number_taken: bool = False  # РЭМД has a different document with this version number
     source: DocumentSource | None = None  # release 0.10.0 stored none
 

@@ -20,6 +20,7 @@ from medmost.features.citizens.links.consent_terms import Terms
 from medmost.features.daily_work.tasks.schemas import AcceptRecords, ListTasks
 from medmost.features.daily_work.tasks.service import accept_records, list_tasks
 from medmost.features.reconciliation.audit.compare import audit
+from medmost.features.reconciliation.audit.repair import repair
 from medmost.features.rollout.stages.transitions import _store_stage
 from medmost.features.setup.checks.consents import check_request_basis
 from medmost.mapping.compiler import KindMapping
@@ -178,6 +179,22 @@ async def test_forwarded_request_gets_its_decision_and_nothing_else_is_sent(desk
     assert (desk.shown(), desk.env.gosuslugi.refs("result"), await desk.tasks()) == (GRANTED, [], [])
     assert desk.requests()[0]["applicantRelation"] == "unknown"
     assert await desk.findings() == []
+
+
+async def test_audit_finds_and_repairs_the_wrong_status_of_a_forwarded_request(desk):
+    await desk.start(request_basis=BASIS)
+    await desk.submit()
+    await desk.submit(number=SECOND)
+    await desk.decide(GRANTED)
+    env = desk.env
+    ref = env.gosuslugi.refs("request")[0]
+    order = env.gosuslugi.doc("request", ref)["order"]
+    env.gosuslugi.edit("request", ref, order=order | {"statuses": order["statuses"][:1]})
+    findings = await desk.findings()
+    assert [finding.fields for finding in findings] == [["history"]]
+    await repair(env.context, env.database, env.systems, findings)
+    await desk.wait()
+    assert (desk.shown(), await desk.findings()) == (GRANTED, [])
 
 
 async def test_request_waits_for_its_patients_card(desk):

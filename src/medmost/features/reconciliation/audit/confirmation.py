@@ -25,6 +25,7 @@ from medmost.features.reconciliation.audit.known_state import (
     duplicate_owner,
     explain_difference,
     find_known_pairs,
+    forwarded_requests,
     is_previous_id,
     is_replaced,
     one_sided_category,
@@ -211,12 +212,14 @@ class Confirmer:
         kind = self._context.kind(kind_name)
         digester = self._digesters[kind_name]
         first = next(iter(present.values()))
-        is_excluded = partial(
-            links.is_excluded,
-            cipher=self._context.cipher,
-            patient=first.patient_index,
-            personal=kind.personal,
-        )
+        locations = [(side, record.observation.ref) for side, record in present.items()]
+
+        def is_excluded(tx: Transaction) -> bool:
+            has_no_link = links.is_excluded(
+                tx, self._context.cipher, first.patient_index, personal=kind.personal
+            )
+            return has_no_link and not forwarded_requests(tx, self._context, kind_name, locations)
+
         if await self._database.read(is_excluded):
             return "no_consent", []
         if all(self._is_expired(kind, record) for record in present.values()):

@@ -15,6 +15,7 @@ from medmost.domain.kinds import Kind
 from medmost.domain.merge import WHOLE_RECORD
 from medmost.domain.reasons import Reason
 from medmost.domain.record import BOTH, Doc, Side
+from medmost.domain.requests import REQUEST
 from medmost.domain.states import Loss, PairState, Presence
 from medmost.domain.wait_reasons import (
     BOOKED_SLOT_WAIT_REASONS,
@@ -25,6 +26,8 @@ from medmost.domain.wait_reasons import (
 from medmost.store.records import causes, conflicts, deliveries, gaps, pair_queries, pairs, patients
 from medmost.store.records import refs as record_refs
 from medmost.store.transaction import Transaction
+from medmost.sync.pairs.context import Context
+from medmost.sync.pairs.stored_values import has_values
 
 OPEN_STATES = frozenset(
     ("invalid", "foreign", "refused", "ambiguous", "quarantined", "no_consent", "withheld")
@@ -83,6 +86,19 @@ def find_known_pairs(
                 owners[side, ref] = pair
     known_pairs = _load_pairs(tx, sorted(set(owners.values())))
     return {location: known_pairs[pair] for location, pair in owners.items() if pair in known_pairs}
+
+
+def forwarded_requests(
+    tx: Transaction, context: Context, kind: str, locations: Iterable[RecordLocation]
+) -> set[RecordLocation]:
+    """Return the requests among these records that are synchronized without a link."""
+    if kind != REQUEST or not context.request_basis:
+        return set()
+    known = find_known_pairs(tx, kind, locations)
+    ids = {pair.pair for pair in known.values() if pair.state != PairState.NO_CONSENT}
+    rows = context.load_pairs(tx, sorted(ids))
+    forwarded = {id_ for id_, row in rows.items() if row.pair.requested and has_values(row.pair)}
+    return {location for location, pair in known.items() if pair.pair in forwarded}
 
 
 def _load_pairs(tx: Transaction, ids: Sequence[int]) -> dict[int, KnownPair]:

@@ -9,11 +9,17 @@ from functools import partial
 
 import msgspec
 
+from medmost.domain.kinds import Kind
 from medmost.domain.placeholders import within_limits
 from medmost.domain.record import Observation, Side
 from medmost.features.reconciliation.audit.copies import CopyChecker
 from medmost.features.reconciliation.audit.digest import Digester, RecordDigest
-from medmost.features.reconciliation.audit.known_state import paired_refs, stored_documents
+from medmost.features.reconciliation.audit.known_state import (
+    RecordLocation,
+    forwarded_requests,
+    paired_refs,
+    stored_documents,
+)
 from medmost.features.reconciliation.audit.marked_results import marked_copies, remove_corrections
 from medmost.features.reconciliation.audit.scratch_db import in_thread
 from medmost.features.reconciliation.audit.sql_compare import SqlComparison
@@ -163,40 +169,26 @@ class RecordLoader:
         await self._copies.collect([record.observation for record in records], restricted)
         if copies := marked_copies(records):
             await self._database.read(partial(remove_corrections, context=self._context, copies=copies))
-        linked: set[bytes] = set()
+        excluded: set[RecordLocation] = set()
         if digester.kind.personal or self._context.cipher.has_erasures:
-            linked = await self._database.read(partial(self._linked_patients, records=records))
-        return await in_thread(self._digests, records, [doc for _, doc in uncached], linked, digester)
+            excluded = await self._database.read(partial(self._excluded, records=records, kind=digester.kind))
+        return await in_thread(_digests, records, [doc for _, doc in uncached], excluded, digester)
 
-    def _digests(
-        self,
-        records: Sequence[MappedObservation],
-        docs: Sequence[int | None],
-        linked: set[bytes],
-        digester: Digester,
-    ) -> list[RecordDigest]:
-        personal = digester.kind.personal
-        cipher = self._context.cipher
-        return [
-            digester.digest_record(
-                record.observation,
-                record.reading,
-                # A record that is still `known` has no stored document, as for any patient without consent.
-                readable=not record.observation.known
-                and (
-                    record.patient_index is None
-                    or record.patient_index in linked
-                    or not (personal or cipher.was_erased(record.patient_index))
-                ),
-                doc=doc,
-            )
-            for record, doc in zip(records, docs, strict=True)
-        ]
-
-    def _linked_patients(self, tx: Transaction, records: Sequence[MappedObservation]) -> set[bytes]:
-        """Return the patients of these records who have an active link."""
-        self._context.refresh_indexes(records)
-        return links.linked(tx, {record.patient_index for record in records if record.patient_index})
+    def _excluded(
+        self, tx: Transaction, records: Sequence[MappedObservation], kind: Kind
+    ) -> set[RecordLocation]:
+        """Return the records that medmost may not compare, because their patients have no active link."""
+        context = self._context
+        context.refresh_indexes(records)
+        linked = links.linked(tx, {record.patient_index for record in records if record.patient_index})
+        excluded = {
+            (record.observation.side, record.observation.ref)
+            for record in records
+            if record.patient_index is not None
+            and record.patient_index not in linked
+            and (kind.personal or context.cipher.was_erased(record.patient_index))
+        }
+        return excluded - forwarded_requests(tx, context, kind.name, excluded)
 
     def _report_progress(self, side: Side, page: Page) -> None:
         self._read_counts[side] += len(page.observations)
@@ -238,4 +230,23 @@ def _document_digests(observations: Sequence[Observation], digester: Digester) -
         if cacheable and observation.doc is not None
         else None
         for observation in observations
+    ]
+
+
+def _digests(
+    records: Sequence[MappedObservation],
+    docs: Sequence[int | None],
+    excluded: set[RecordLocation],
+    digester: Digester,
+) -> list[RecordDigest]:
+    return [
+        digester.digest_record(
+            record.observation,
+            record.reading,
+            # A record that is still `known` has no stored document, as for any patient without consent.
+            readable=not record.observation.known
+            and (record.observation.side, record.observation.ref) not in excluded,
+            doc=doc,
+        )
+        for record, doc in zip(records, docs, strict=True)
     ]

@@ -75,9 +75,15 @@ def merge_files(portal: list[Row] | None, clinic: list[Row] | None, earlier: lis
         name = file.get("name")
         if index in current:
             merged.files.append(file)
-        elif index not in applicants and not _take_same_file(sent, file):
+        elif index not in applicants:
+            # The clinic may only describe the applicant's file differently, but it may have replaced it.
             merged.files.append(file)
-            merged.added.append(file)
+            original = next((other for other in sent if other in missing and _may_be_same(other, file)), None)
+            if original is not None:
+                sent.remove(original)
+                missing.remove(original)
+            else:
+                merged.added.append(file)
         elif replacement := next((other for other in missing if other.get("name") == name), None):
             missing.remove(replacement)
             merged.files.append(replacement)
@@ -93,13 +99,9 @@ def _take(files: list[Row], file: Row) -> bool:
     return True
 
 
-def _take_same_file(sent: list[Row], file: Row) -> bool:
-    """Like `_take`, for a file that the clinic describes differently. Another size means another file."""
-    for other in sent:
-        sizes = {other.get("size"), file.get("size")} - {None, 0}
-        if other.get("name") == file.get("name") and len(sizes) <= 1:
-            return _take(sent, other)
-    return False
+def _may_be_same(one: Row, other: Row) -> bool:
+    """Return whether two descriptions have the same name, and do not have different sizes."""
+    return one.get("name") == other.get("name") and len({one.get("size"), other.get("size")} - {None, 0}) <= 1
 
 
 def files_of(pair: Pair) -> MergedFiles:

@@ -13,6 +13,7 @@ from medmost.domain.summaries import summary_of
 from support.memory.app import mappings
 
 FORM, NEW_FORM, STAMPED = ({"name": "form.pdf", "size": size} for size in (1, 2, 3))
+UNSIZED = FORM | {"size": None}
 NOTICE = {"name": "notice.pdf", "size": 4}
 
 
@@ -64,9 +65,11 @@ def test_other_kind_is_never_unfinished() -> None:
         ([NEW_FORM], [FORM, STAMPED], [FORM], [NEW_FORM, STAMPED], [STAMPED]),
         ([FORM], [STAMPED], [FORM], [STAMPED, FORM], [STAMPED]),
         ([], [STAMPED], [FORM], [STAMPED], [STAMPED]),
-        ([FORM], [FORM | {"size": None}, NOTICE], None, [FORM, NOTICE], [NOTICE]),
-        ([FORM], [FORM | {"size": 0}], [FORM], [FORM], []),
-        ([FORM], [FORM | {"mime_type": "application/pdf"}], [FORM], [FORM], []),
+        ([FORM], [UNSIZED, NOTICE], None, [UNSIZED, NOTICE], [NOTICE]),
+        ([FORM], [FORM | {"size": 0}], [FORM], [FORM | {"size": 0}], []),
+        ([FORM], [FORM | {"mime_type": "image/png"}], [FORM], [FORM | {"mime_type": "image/png"}], []),
+        ([], [UNSIZED], [FORM], [UNSIZED], [UNSIZED]),
+        ([FORM], [UNSIZED], [], [UNSIZED, FORM], [UNSIZED]),
     ],
 )
 def test_only_the_applicants_files_follow_the_portal(portal, clinic, earlier, files, added) -> None:

@@ -87,7 +87,7 @@ def end_quarantine(pair: Pair) -> None:
 def dismiss(work: UnitOfWork, ids: Collection[int]) -> None:
     """Remove records from the tasks that only inform, until their cause occurs again."""
     for row in work.open_pairs(ids):
-        row.pair.has_unseen_note = row.pair.has_replaced_cancellation = False
+        row.pair.has_unseen_note = row.pair.has_replaced_cancellation = row.pair.has_unnamed_applicant = False
         replan(work, row)
 
 

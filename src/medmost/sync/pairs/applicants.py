@@ -80,9 +80,11 @@ def omit_applicant(context: Context, pair: Pair, sent: Sent) -> bool:
     """Return whether a rejected create is repeated without the applicant, whom a strict API does not know.
 
     If that is rejected too, the cause was another one, and the next attempt names the applicant again.
+    A request without a link is never repeated, because only the clerk can check who has applied.
     """
-    if pair.kind != REQUEST or sent.op != "create":
+    if pair.kind != REQUEST or sent.op != "create" or pair.requested:
         return False
     fields = context.mappings[REQUEST].read(Side.EMIAS, sent.doc or {}).fields
     pair.omits_applicant = bool(fields.get("applicant_account") or fields.get("applicant_relation"))
+    pair.has_unnamed_applicant = pair.omits_applicant and fields.get("applicant_relation") != "linked"
     return pair.omits_applicant

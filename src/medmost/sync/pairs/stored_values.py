@@ -133,7 +133,7 @@ def _keep_only(work: WorkingSet, pair: Pair, slots: Mapping[Side, Fields | None]
     pair.rejection = None
     pair.declined = pair.note = None
     pair.failures = {}
-    pair.has_replaced_cancellation = False
+    pair.has_replaced_cancellation = pair.has_unnamed_applicant = False
     pair.unread_fields = ()
     pair.has_unseen_note = pair.has_unserved_file = False
     starts = [starts_at(kind, slot) or 0 for slot in (*slots.values(), pair.notice) if slot]

@@ -108,9 +108,9 @@ class Desk:
     async def tasks(self):
         return [(task.cause, task.count) for task in await list_tasks(self.app, ListTasks())]
 
-    async def dismiss(self):
+    async def dismiss(self, severity="minor"):
         (task,) = await list_tasks(self.app, ListTasks())
-        assert task.severity == "minor"
+        assert task.severity == severity
         await accept_records(self.app, AcceptRecords([], "", task.id, count=task.count, actor="operator"))
 
     async def stores_values(self):
@@ -290,17 +290,30 @@ async def test_clinic_is_told_whose_account_has_applied(desk):
     assert await desk.env.database.read(drift.active) == []
 
 
-async def test_strict_api_gets_the_request_without_the_applicant(desk):
+@pytest.mark.parametrize(("owner", "tasks"), [(ACCOUNT, []), (7, [("unnamed_applicant", 1)])])
+async def test_strict_api_gets_the_request_without_the_applicant(desk, owner, tasks):
+    await desk.start()
+    await desk.clinic.link(FIRST, account=str(ACCOUNT))
+    desk.env.emias.reject_writes("request", when=lambda doc: "applicantRelation" in doc)
+    await desk.submit(owner=owner)
+    await desk.decide(GRANTED)
+    assert (desk.shown(), await desk.tasks()) == (GRANTED, tasks)
+    assert not any(name.startswith("applicant") for name in desk.requests()[0])
+    if tasks:
+        await desk.dismiss("serious")
+        assert await desk.tasks() == []
+
+
+async def test_strict_api_gets_no_request_without_a_link_or_its_applicant(desk):
     await desk.start(request_basis=BASIS)
     desk.env.emias.reject_writes("request", when=lambda doc: "applicantRelation" in doc)
     await desk.submit()
-    await desk.decide(GRANTED)
-    assert (desk.shown(), await desk.tasks()) == (GRANTED, [])
-    assert not any(name.startswith("applicant") for name in desk.requests()[0])
+    assert (desk.requests(), await desk.tasks()) == ([], [("refused", 1)])
 
 
 async def test_request_that_was_rejected_for_another_reason_names_the_applicant(desk):
-    await desk.start(request_basis=BASIS)
+    await desk.start()
+    await desk.clinic.link(FIRST, account=str(ACCOUNT))
     desk.env.emias.reject_writes("request", times=2)
     await desk.submit()
     assert await desk.env.states("request") == {"refused": 1}

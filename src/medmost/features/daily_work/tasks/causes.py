@@ -14,6 +14,7 @@ from medmost.domain.reasons import (
     REPLACED_CANCELLATION,
     RULES,
     UNLINKED_REQUEST,
+    UNNAMED_APPLICANT,
     UNSEEN_NOTE,
     UNSERVED_FILE,
     Reason,
@@ -387,6 +388,20 @@ CAUSES: Final = {
             "shows. Ask each applicant whether the decision should stand, and change the status if not."
         ),
     ),
+    UNNAMED_APPLICANT: Cause(
+        Label("the clinic was not told that another account may have applied"),
+        "",
+        Label(
+            "The clinic's system rejects the applicant's account, so the request was sent without it. Have "
+            "the clerk check the applicant's authority before commenting, and then dismiss the request."
+        ),
+        severity=SERIOUS,
+        hides=False,
+        request=Label(
+            "Somebody other than the patient may have submitted these requests, and will read your comments. "
+            "Check each applicant's authority first."
+        ),
+    ),
     "invalid": Cause(
         Label("invalid data"),
         "MM-INVALID",
@@ -484,7 +499,7 @@ CAUSES: Final = {
     ),
 }
 """By code, the most urgent first."""
-FLAGGED: Final = {UNSEEN_NOTE: RESULT, REPLACED_CANCELLATION: REQUEST}
+FLAGGED: Final = {UNSEEN_NOTE: RESULT, REPLACED_CANCELLATION: REQUEST, UNNAMED_APPLICANT: REQUEST}
 """The causes that are flags of a pair, which a dismissal clears. The other causes are accepted instead."""
 DISMISSIBLE: Final = FLAGGED | {UNLINKED_REQUEST: REQUEST, CLINIC_FILE: REQUEST}
 """The causes that an operator dismisses without a reason, with their data types."""

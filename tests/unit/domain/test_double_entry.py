@@ -57,6 +57,13 @@ def test_histories_with_the_same_rows_are_equal() -> None:
     assert differing(KIND, ["history"], {"history": [ROW]}, {"history": None}) == ["history"]
 
 
+def test_histories_with_another_current_status_differ() -> None:
+    granted = {"id": "r2", "status_id": 3, "at": ROW["at"]}
+    assert differing(KIND, ["history"], {"history": [ROW, granted]}, {"history": [granted, ROW]}) == [
+        "history"
+    ]
+
+
 def test_field_left_empty_is_a_difference() -> None:
     assert differing(KIND, ["name", "phone"], {"name": "a", "phone": "1"}, {"name": "b"}) == ["name", "phone"]
 

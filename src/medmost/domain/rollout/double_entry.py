@@ -100,7 +100,9 @@ def _is_equivalent(kind: Kind, name: str, a: Any, b: Any) -> bool:
     if a == b or (not _has_value(a) and not _has_value(b)):
         return True
     field = kind.field(name)
-    return field.same(a, b) or (field.style is Style.GROW and history.in_sync(a, b))
+    if field.style is Style.GROW and a and b:  # the last row is the current status
+        return history.in_sync(a, b) and a[-1].get("status_id") == b[-1].get("status_id")
+    return field.same(a, b)
 
 
 def _has_value(value: Any) -> bool:

@@ -13,6 +13,7 @@ from pathlib import Path
 from medmost_stand.added import CollectionErrors, load_collections
 from medmost_stand.gosuslugi.remd.official_rules import OfficialRules
 from medmost_stand.language import localized
+from medmost_stand.rehearsal import prepare_rehearsal
 from medmost_stand.simulator import Simulator, SimulatorSettings
 
 TITLES = {"gosuslugi": "Госуслуги", "emias": "ЕМИАС"}
@@ -44,6 +45,19 @@ def _parser() -> argparse.ArgumentParser:
     )
     add = parser.add_argument
     port = _int_in_range(0, 65535)
+    add(
+        "--route",
+        choices=("exchange", "federal"),
+        default="exchange",
+        help="federal — репетиция запуска: КУ ФЭР, РЭМД и шлюз ЕСИА вместо API обмена (exchange)",
+    )
+    add(
+        "--folder",
+        type=Path,
+        default=Path("stand"),
+        metavar="DIR",
+        help="куда --route federal пишет ответы для medmost access, справочники и согласие (stand)",
+    )
     add("--gosuslugi-port", type=port, default=8801, help="порт Госуслуг, 0 — любой свободный (8801)")
     add("--emias-port", type=port, default=8802, help="порт ЕМИАС, 0 — любой свободный (8802)")
     add("--only", choices=("gosuslugi", "emias"), help="запустить только одну из систем")
@@ -131,6 +145,9 @@ def settings_of(arguments: list[str]) -> SimulatorSettings:
         parser.error(f"--semd-rules: {error}")
     if args.empty and args.write_config is not None:
         parser.error("--empty и --write-config исключают друг друга: готовой настройки у новичка нет")
+    federal = args.route == "federal"
+    if federal and (args.write_config is not None or args.only == "emias"):
+        parser.error("--route federal не сочетается с --write-config и --only emias")
     return SimulatorSettings(
         ports={"gosuslugi": args.gosuslugi_port, "emias": args.emias_port},
         only=args.only,
@@ -147,9 +164,10 @@ def settings_of(arguments: list[str]) -> SimulatorSettings:
         ambiguous=args.ambiguous,
         untidy=args.untidy,
         few_faults=args.few_faults,
-        empty=args.empty,
+        empty=args.empty or federal,
         legacy_rsa=args.legacy_rsa,
         hub=args.hub,
+        rehearsal=args.folder if federal else None,
         document_rules=rules,
         documents=args.documents,
         smev3=args.events,
@@ -168,6 +186,8 @@ async def serve(settings: SimulatorSettings) -> None:
     try:
         for name in simulator.servers:
             sys.stdout.write(f"{TITLES[name]} {simulator.addresses[name]}\n")
+        if settings.rehearsal is not None:
+            sys.stdout.write("\n" + prepare_rehearsal(settings.rehearsal, simulator, settings.console_url))
         sys.stdout.flush()
         await stopped.wait()
     finally:

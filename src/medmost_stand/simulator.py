@@ -42,6 +42,8 @@ SystemName = Literal["gosuslugi", "emias"]
 NAMES: tuple[SystemName, SystemName] = ("gosuslugi", "emias")
 _DIALECTS: dict[SystemName, Dialect] = {"gosuslugi": GOSUSLUGI, "emias": EMIAS}
 _CREDENTIALS = "credentials"
+_EXCHANGED = ("visits", "results", "vaccinations", "requests")
+"""The collections whose existing records only the exchange API can have brought to the portal."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -71,6 +73,9 @@ class SimulatorSettings:
     secrets: Mapping[str, str] | None = None  # fields of `Credentials`; ignored if `config` is set
     legacy_rsa: bool = False
     hub: bool = False  # the portal books by calling medmost, as the real one does
+    # The directory for the files of a rehearsal of the federal route. If it is set, the portal books through
+    # the hub, and has a sign-in gateway instead of the exchange API.
+    rehearsal: Path | None = None
     document_rules: OfficialRules | None = None  # rules that РЭМД validates documents against
     # Like `hub`, these options select channels in the configuration that is written for medmost.
     documents: bool = False  # send test results and vaccinations to the simulated РЭМД as documents
@@ -236,6 +241,8 @@ class Simulator:
             remove_most_faults(world)
         if settings.untidy:
             add_flaws(world, settings.seed)
+        if settings.rehearsal is not None:
+            world.gosuslugi.update({name: [] for name in _EXCHANGED})
         return world
 
     def _bind_socket(self, name: SystemName) -> socket.socket:
@@ -255,6 +262,7 @@ class Simulator:
     def _build_server(self, name: SystemName, core: SystemCore, population: Population) -> SystemServer:
         if name == "emias":
             return build_emias(core, population, self.credentials, empty=self._settings.empty)
+        federal = self._settings.rehearsal is not None
         return build_gosuslugi(
             core,
             population,
@@ -263,7 +271,8 @@ class Simulator:
             console_url=self._settings.console_url,
             empty=self._settings.empty,
             legacy_rsa=self._settings.legacy_rsa,
-            hub=self._settings.hub,
+            hub=self._settings.hub or federal,
+            federal=federal,
             document_rules=self._settings.document_rules,
         )
 

@@ -29,6 +29,7 @@ from medmost_stand.gosuslugi.fer.faults import HubFaultInjector
 from medmost_stand.gosuslugi.fer.methods import HubMethods, Methods
 from medmost_stand.gosuslugi.fer.service import FerService
 from medmost_stand.gosuslugi.ferzl import InsuranceRegister
+from medmost_stand.gosuslugi.gateway import Gateway
 from medmost_stand.gosuslugi.orders.access import is_department_order
 from medmost_stand.gosuslugi.orders.build import build_orders
 from medmost_stand.gosuslugi.orders.routes import order_routes
@@ -66,13 +67,15 @@ def build_gosuslugi(
     empty: bool = False,
     legacy_rsa: bool = False,
     hub: bool = False,
+    federal: bool = False,
     document_rules: OfficialRules | None = None,
 ) -> SystemServer:
     """Build the Gosuslugi server on a core that is already open and populated.
 
     `limit` is the number of requests allowed per minute. `empty` omits the preconfigured clients. With
     `hub`, the portal books visits by calling the clinic's system, as the real portal does. РЭМД validates
-    documents against `document_rules`, if they are provided.
+    documents against `document_rules`, if they are provided. `federal` replaces the exchange API with a
+    sign-in gateway.
     """
     orders = Orders(core.system, core.clock)
     user_writer = UserWriter(core.system, orders, population.seed, core.reserved_patients)
@@ -112,12 +115,17 @@ def build_gosuslugi(
         )
     else:
         cabinet = Cabinet(state, user_writer, register, screens, console_url)
+    if federal:
+        route_endpoints = Gateway(state, portal_auth, console_url).routes()
+    else:
+        batch = GosuslugiBatch(core.system, exchange)
+        route_endpoints = [
+            *exchange_routes(exchange, batch, requests, core.system.dialect.collections),
+            *subscriptions.routes("/api/exchange/v1/subscriptions"),
+        ]
     routes = [
         *esia_routes(esia),
-        *exchange_routes(
-            exchange, GosuslugiBatch(core.system, exchange), requests, core.system.dialect.collections
-        ),
-        *subscriptions.routes("/api/exchange/v1/subscriptions"),
+        *route_endpoints,
         *order_routes(order_api),
         *cabinet_routes(cabinet, portal_auth, screens),
         *FerService(HubMethods(core.system) if hub else Methods(core.system, user_writer)).routes(),

@@ -33,6 +33,7 @@ from medmost.systems.http.tokens import TokenManager, TokenVault
 from medmost.systems.http.transport import Transport
 from medmost.systems.settings import EmiasSettings, GosuslugiSettings, SystemSettings
 from medmost.systems.signing.signer import signer_from_settings
+from medmost.systems.signing.turns import Urgency
 
 if TYPE_CHECKING:  # these modules are slow to import and not always needed
     from medmost.systems.gosuslugi.events import StatusEvents
@@ -149,7 +150,7 @@ def connect_gosuslugi(
         clock=clock,
         headers=_default_headers(system, settings, settings.client),
     )
-    signer = signer_from_settings(settings)
+    signer = signer_from_settings(settings, Urgency.SIGN_IN)
     tokens = None
     if system.login.by == "esia":
         token_path = system.login.at or settings.token_path
@@ -253,7 +254,8 @@ def connect_login(
         headers=headers,
         environment=env,
     )
-    return EsiaLogin(http, settings, signer_from_settings(settings), certificates=certificates, vault=vault)
+    signer = signer_from_settings(settings, Urgency.SIGN_IN)
+    return EsiaLogin(http, settings, signer, certificates=certificates, vault=vault)
 
 
 def _create_client(

@@ -34,6 +34,17 @@ def test_unresponsive_kind_uses_a_fifth_of_slots() -> None:
     assert fill(Bulkheads(3), "slot", 0, 0.0) == 1
 
 
+def test_signing_time_leaves_the_slots_of_documents_in_use() -> None:
+    def slots_after(seconds: float, kind: str) -> int:
+        bulkheads = Bulkheads(32, ["result"]).snapshot()
+        for step in range(5):
+            for _ in range(fill(bulkheads, kind, 0, step * seconds)):
+                bulkheads.finish_request(kind, step * seconds, (step + 1) * seconds)
+        return fill(bulkheads, kind, 0, 5 * seconds)
+
+    assert [slots_after(1.5, "result"), slots_after(4.0, "result"), slots_after(1.5, "slot")] == [26, 6, 6]
+
+
 def test_fast_responses_raise_limit_but_reserve_a_fifth() -> None:
     bulkheads = Bulkheads(30)
     for step in range(60):

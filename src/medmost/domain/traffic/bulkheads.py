@@ -6,7 +6,7 @@ A kind or patient with slow responses occupies at most one fifth of the slots.
 from __future__ import annotations
 
 import math
-from collections.abc import Hashable, Iterable, Mapping
+from collections.abc import Collection, Hashable, Iterable, Mapping
 
 from medmost.domain.traffic.priorities import Lane
 
@@ -20,6 +20,8 @@ MIN_PREFETCH_PER_SLOT = 2
 """The same for slots that hold many records each: one batch in flight, and the next one ready."""
 SLOW_RESPONSE_SECONDS = 1.0
 """Latency above which a response is slow. Also the idle time after which a raised limit is reset."""
+SLOW_DOCUMENT_SECONDS = 3.0
+"""The same latency for the delivery of a document, which also includes three signatures and their commits."""
 MAX_TURN_SECONDS = 3600.0
 THROTTLED_SECONDS = 5.0
 """How long after a wait for the rate limit a system still counts as throttled."""
@@ -40,8 +42,9 @@ class Bulkheads:
     If `expects_new_keys` is false, a key that is alone needs to reserve nothing, and uses every slot.
     """
 
-    def __init__(self, slot_count: int) -> None:
+    def __init__(self, slot_count: int, document_keys: Collection[Hashable] = ()) -> None:
         self.slot_count = slot_count
+        self._document_keys = document_keys
         self.base_limit = max(1, slot_count // BASE_SHARE_DIVISOR)
         self.max_limit = max(self.base_limit, slot_count - self.base_limit)
         self._in_flight: dict[Hashable, list[float]] = {}  # key -> start times of its requests
@@ -53,7 +56,7 @@ class Bulkheads:
 
     def snapshot(self) -> Bulkheads:
         """Return a copy of the current state for use in another thread."""
-        copy = Bulkheads(self.slot_count)
+        copy = Bulkheads(self.slot_count, self._document_keys)
         copy._in_flight = {key: list(starts) for key, starts in self._in_flight.items()}
         copy._limits = dict(self._limits)
         copy._idle_since = dict(self._idle_since)
@@ -95,10 +98,14 @@ class Bulkheads:
     def is_slow(self, key: Hashable, now: float) -> bool:
         """Return whether at least half of the sent requests of `key` are late."""
         starts = self._in_flight.get(key)
-        if starts is None or now - min(starts) <= SLOW_RESPONSE_SECONDS:
+        slow_seconds = self._slow_seconds(key)
+        if starts is None or now - min(starts) <= slow_seconds:
             return False
-        late = sum(now - start > SLOW_RESPONSE_SECONDS for start in starts)
+        late = sum(now - start > slow_seconds for start in starts)
         return 2 * late >= len(starts) - starts.count(NOT_STARTED)
+
+    def _slow_seconds(self, key: Hashable) -> float:
+        return SLOW_DOCUMENT_SECONDS if key in self._document_keys else SLOW_RESPONSE_SECONDS
 
     def is_throttled(self, now: float) -> bool:
         """Return whether a request is waiting for the rate limit, or has just done so."""
@@ -126,7 +133,7 @@ class Bulkheads:
 
     def finish_request(self, key: Hashable, started_at: float, now: float) -> None:
         """Record the end of the request that started at `started_at`, and adjust the limit."""
-        if now - started_at <= SLOW_RESPONSE_SECONDS:
+        if now - started_at <= self._slow_seconds(key):
             self._limits[key] = min(self._limits.get(key, self.base_limit) + 1, self.slot_count)
         elif self.is_slow(key, now):
             self._limits[key] = self.base_limit

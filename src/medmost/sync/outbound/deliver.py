@@ -70,7 +70,10 @@ class Deliverer:
         self.wakeup = wakeup
         self.side: Side = system.side
         self.topic = f"deliver.{self.side}"
-        self._slots = SendSlots(in_flight, connections, partial(batch_size_of, system))
+        document_kinds = [
+            name for name, mapping in context.mappings.items() if self.side in mapping.kind.sole_writer_sides
+        ]
+        self._slots = SendSlots(in_flight, connections, partial(batch_size_of, system), document_kinds)
         self._send_guard = SendGuard(context, database, self.side)
         self._rotation = Rotation()
         self._commit_batch_size = self._slots.slot_count // 2  # enough results to commit without waiting

@@ -17,6 +17,7 @@ import tempfile
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
 from datetime import UTC, datetime
+from functools import cache
 from pathlib import Path
 from typing import IO, Protocol
 
@@ -26,9 +27,10 @@ from cryptography.hazmat.primitives.asymmetric.utils import decode_dss_signature
 from cryptography.hazmat.primitives.serialization import pkcs7
 
 from medmost.domain.errors import Transient
-from medmost.systems.settings import GosuslugiSettings
+from medmost.systems.settings import SIGNER_IN_FLIGHT, GosuslugiSettings
 from medmost.systems.signing import gost
 from medmost.systems.signing.certificates import read_certificate, read_key, signer_error
+from medmost.systems.signing.turns import SignerTurns, Urgency
 from medmost.translation import english_only
 from medmost.translation import gettext as _
 
@@ -82,6 +84,10 @@ class Signer(Protocol):
         """Return the number of full days until the certificate expires (negative if it has expired)."""
         ...
 
+    def signature_count(self) -> int:
+        """Return the number of signatures that the signing program has made for this process."""
+        ...
+
 
 class _BaseSigner:
     """A base class with the certificate handling that all signers share."""
@@ -95,6 +101,23 @@ class _BaseSigner:
         self._signer = read_certificate(certificate)
         self._certificate = self._signer.public_bytes(serialization.Encoding.PEM)
         self._hash = ""
+        self._turns = SignerTurns(SIGNER_IN_FLIGHT)
+        self._urgency = Urgency.BACKGROUND
+
+    def share_turns(self, turns: SignerTurns, urgency: Urgency) -> None:
+        """Queue the calls with those of the other signers that use the same program."""
+        self._turns = turns
+        self._urgency = urgency
+
+    def signature_count(self) -> int:
+        return self._turns.signature_count
+
+    async def _run_in_turn(self, command: Sequence[str], data: bytes, descriptors: tuple[int, ...]) -> bytes:
+        try:
+            async with self._turns.turn(self._urgency, TIMEOUT_SECONDS):
+                return await _run(command, data, descriptors)
+        except TimeoutError:
+            raise _timeout_error() from None
 
     def certificate_days(self) -> int | None:
         return (self._signer.not_valid_after_utc - datetime.now(UTC)).days
@@ -126,11 +149,12 @@ class OpensslGost(_BaseSigner):
                 *("openssl", "cms", "-engine", "gost", "-sign", "-binary", "-cades", "-md", "md_gost12_256"),
                 *("-signer", f"/dev/fd/{certificate}", "-inkey", f"/dev/fd/{key}", "-outform", "DER"),
             )
-            return await _run(command, data, (key, certificate))
+            return await self._run_in_turn(command, data, (key, certificate))
 
     async def sign_raw(self, data: bytes) -> bytes:
         with memory_file(self._key) as key:
-            return _check_raw_length(await _run((*GOST_DIGEST, "-sign", f"/dev/fd/{key}"), data, (key,)))
+            command = (*GOST_DIGEST, "-sign", f"/dev/fd/{key}")
+            return _check_raw_length(await self._run_in_turn(command, data, (key,)))
 
 
 class Ecdsa(_BaseSigner):
@@ -186,12 +210,12 @@ class ExternalCommand(_BaseSigner):
         self._raw_command = tuple(raw)
 
     async def sign_cms(self, data: bytes) -> bytes:
-        return await _run(self._command, data, ())
+        return await self._run_in_turn(self._command, data, ())
 
     async def sign_raw(self, data: bytes) -> bytes:
         if not self._raw_command:
             raise signer_error(_("raw_command is not set: citizens cannot log in"))
-        return _check_raw_length(await _run(self._raw_command, data, ()))
+        return _check_raw_length(await self._run_in_turn(self._raw_command, data, ()))
 
 
 async def request_doctor_signature(command: Sequence[str], file: bytes, snils: str) -> bytes | None:
@@ -210,7 +234,7 @@ async def request_doctor_signature(command: Sequence[str], file: bytes, snils: s
 
 def make_signer(
     kind: str, key: str, certificate: str, command: Sequence[str] = (), raw_command: Sequence[str] = ()
-) -> Signer:
+) -> OpensslGost | Ecdsa | ExternalCommand:
     """Create a signer of the given kind, or raise Fatal MM-SYS-SIGNER.
 
     `key` and `certificate` are each PEM text or a file path.
@@ -224,11 +248,22 @@ def make_signer(
     raise signer_error(_("unknown signer type"))
 
 
-def signer_from_settings(settings: GosuslugiSettings) -> Signer:
+def signer_from_settings(settings: GosuslugiSettings, urgency: Urgency = Urgency.BACKGROUND) -> Signer:
     """Create the organization's signer from the settings. Raise the same errors as `make_signer`."""
-    return make_signer(
+    signer = make_signer(
         settings.signer, settings.key, settings.certificate, settings.command, settings.raw_command
     )
+    signer.share_turns(_turns_of_process(settings.signer_in_flight), urgency)
+    return signer
+
+
+@cache
+def _turns_of_process(limit: int) -> SignerTurns:
+    return SignerTurns(limit)
+
+
+def _timeout_error() -> Transient:
+    return Transient("MM-SYS-SIGNER", _("the signing program timed out"), arrived=False)
 
 
 def _check_raw_length(signature: bytes) -> bytes:
@@ -264,11 +299,7 @@ async def _run(
         async with asyncio.timeout(TIMEOUT_SECONDS):
             stdout, stderr = await process.communicate(data)
     except TimeoutError:
-        raise Transient(
-            "MM-SYS-SIGNER",
-            _("the signing program timed out"),
-            arrived=False,
-        ) from None
+        raise _timeout_error() from None
     finally:
         if process.returncode is None:
             _kill_with_descendants(process.pid)

@@ -5,8 +5,9 @@ from __future__ import annotations
 import asyncio
 import base64
 import re
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, nullcontext
 from datetime import UTC, datetime
+from itertools import count
 
 import pytest
 from cryptography.hazmat.primitives.serialization import Encoding
@@ -129,6 +130,34 @@ async def test_hanging_signer_delays_one_response_and_is_tried_again_later(tmp_p
         assert await env.database.read(documents.count) == {"registered": 1}
         clock.at += 2
         verify(env, register, await call(register, file))
+
+
+@pytest.mark.parametrize("is_overloaded", [False, True])
+async def test_busy_signer_does_not_count_as_failed(tmp_path, monkeypatch, is_overloaded) -> None:
+    async with submitted(tmp_path) as (env, register, (file, result)), asyncio.timeout(30):
+        sign = register.signer.sign_raw
+        counts = count()
+        is_turn = asyncio.Event()
+
+        def signature_count() -> int:
+            number = next(counts)
+            if number == 1 and not is_overloaded:  # the first deadline has passed
+                patch.setattr(callbacks, "SIGNING_SECONDS", 30)
+                is_turn.set()
+            return number
+
+        async def queued(data):
+            await is_turn.wait()
+            return await sign(data)
+
+        with monkeypatch.context() as patch:
+            patch.setattr(callbacks, "SIGNING_SECONDS", 0.01)
+            patch.setattr(register.signer, "signature_count", signature_count)
+            patch.setattr(register.signer, "sign_raw", queued)
+            response = await call(register, file)
+        with pytest.raises(SignatureError) if is_overloaded else nullcontext():
+            verify(env, register, response)
+        verify(env, register, await call(register, result))
 
 
 async def test_own_envelope_that_does_not_refer_to_the_call_is_not_used(tmp_path) -> None:

@@ -61,9 +61,11 @@ from medmost.systems.soap.signatures import SignatureError, check_signature
 log = structlog.get_logger()
 PATH: Final = "/remd"
 SIGNING_SECONDS: Final = 3.0
-"""The deadline for signing a response, including any wait for the signer."""
+"""How long a response waits for a signer that makes no signature at all."""
+BUSY_SIGNER_ROUNDS: Final = 5
+"""How many times as long a response waits for a signer that is making other signatures."""
 UNSIGNED_SECONDS: Final = 60.0
-"""How long the signer is not used for responses after it has missed the deadline."""
+"""How long the signer is not used for responses after it has stopped making signatures."""
 _CALLBACK_NAMESPACE: Final = "http://egisz.rosminzdrav.ru/iehr/emdr/callback/"
 _ANONYMOUS: Final = f"{ADDRESSING}/anonymous"
 _OPERATIONS: Final = (
@@ -162,17 +164,28 @@ class RemdEndpoint:
         if self._context.clock.now() >= self._unsigned_until:
             signing = asyncio.create_task(self._sign(message, body, addressing))
             try:
-                # The shield keeps the response from waiting until the signing program has stopped.
-                return await asyncio.wait_for(asyncio.shield(signing), SIGNING_SECONDS)
-            except TimeoutError:
-                self._unsigned_until = self._context.clock.now() + UNSIGNED_SECONDS
-                log.warning("signing timed out, so responses to РЭМД are unsigned", seconds=UNSIGNED_SECONDS)
+                if await self._wait_for_signer(signing):
+                    return signing.result()
             except (MedmostError, etree.LxmlError) as error:  # a relative namespace has no canonical form
                 code = error.code if isinstance(error, MedmostError) else type(error).__name__
                 log.warning("signing failed, so the response to РЭМД is unsigned", code=code)
             finally:
                 signing.cancel()
         return build_envelope(body, message.version, relates_to=addressing.relates_to)
+
+    async def _wait_for_signer(self, signing: asyncio.Task[bytes]) -> bool:
+        """Return whether signing has ended in time. A burst of calls does not count as a failed signer."""
+        for _ in range(BUSY_SIGNER_ROUNDS):
+            signature_count = self._signer.signature_count()
+            await asyncio.wait([signing], timeout=SIGNING_SECONDS)
+            if signing.done():
+                return True
+            if self._signer.signature_count() == signature_count:
+                self._unsigned_until = self._context.clock.now() + UNSIGNED_SECONDS
+                log.warning("signing timed out, so responses to РЭМД are unsigned", seconds=UNSIGNED_SECONDS)
+                return False
+        log.warning("the signer is overloaded, so the response to РЭМД is unsigned")
+        return False
 
     async def _sign(self, message: SoapMessage, body: Markup, addressing: Addressing) -> bytes:
         sign = partial(

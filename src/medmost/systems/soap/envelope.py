@@ -52,6 +52,10 @@ class InvalidEnvelope(ValueError):
     """The input is not a SOAP message. The error text gives the reason and never quotes the input."""
 
 
+class VersionMismatch(InvalidEnvelope):
+    """The envelope is in the namespace of an unknown SOAP version."""
+
+
 class SoapMessage(msgspec.Struct, frozen=True):
     """A parsed SOAP message.
 
@@ -125,6 +129,8 @@ def read_message(raw: bytes, headers: Mapping[str, str] | None = None) -> SoapMe
             for element in () if body is None else body.iterchildren(etree.Element):
                 return SoapMessage(version, element)
             raise InvalidEnvelope("the SOAP body is empty")
+    if root.tag.rpartition("}")[2] == "Envelope":
+        raise VersionMismatch("the message is not a SOAP envelope of version 1.1 or 1.2")
     raise InvalidEnvelope("the message is not a SOAP envelope")
 
 
@@ -154,16 +160,16 @@ def build_envelope(
     ).encode()
 
 
-def fault(text: str, version: Version = "1.1") -> bytes:
-    """Return an envelope with a SOAP fault that reports a client error."""
+def fault(text: str, version: Version = "1.1", code: str = "") -> bytes:
+    """Return an envelope with a SOAP fault. Without a `code`, it reports a client error."""
     escaped = Markup.escape(text)
     if version == "1.2":
-        code = "<s:Code><s:Value>s:Sender</s:Value></s:Code>"
+        code = f"<s:Code><s:Value>s:{code or 'Sender'}</s:Value></s:Code>"
         return build_envelope(
             f'<s:Fault>{code}<s:Reason><s:Text xml:lang="en">{escaped}</s:Text></s:Reason></s:Fault>', "1.2"
         )
     return build_envelope(
-        f"<s:Fault><faultcode>s:Client</faultcode><faultstring>{escaped}</faultstring></s:Fault>"
+        f"<s:Fault><faultcode>s:{code or 'Client'}</faultcode><faultstring>{escaped}</faultstring></s:Fault>"
     )
 
 
@@ -215,6 +221,14 @@ def fault_response(call: IncomingCall, text: str, status: int | None = None) -> 
     """Reject a request with a fault in its own SOAP version, and by default with that version's status."""
     version = _version_of(call)
     return SoapResponse(status or _FAULT_STATUSES[version], CONTENT_TYPES[version], fault(text, version))
+
+
+def invalid_envelope_response(call: IncomingCall, error: InvalidEnvelope) -> SoapResponse:
+    """Reject a request that `read_message` cannot parse."""
+    if not isinstance(error, VersionMismatch):
+        return fault_response(call, str(error))
+    version = _version_of(call)
+    return SoapResponse(500, CONTENT_TYPES[version], fault(str(error), version, "VersionMismatch"))
 
 
 def _version_of(call: IncomingCall) -> Version:

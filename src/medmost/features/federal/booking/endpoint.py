@@ -47,6 +47,7 @@ from medmost.systems.soap.envelope import (
     NetworkAllowlist,
     SoapResponse,
     fault_response,
+    invalid_envelope_response,
     read_message,
 )
 
@@ -155,7 +156,7 @@ class FerEndpoint:
         try:
             request = HubRequest(read_message(call.body, call.headers))
         except InvalidEnvelope as error:
-            return fault_response(call, str(error))
+            return invalid_envelope_response(call, error)
         self._report(routes.HUB_ADDRESS, None)
         return await self._handle_with_deadline(request, call)
 

@@ -143,6 +143,14 @@ async def test_non_soap_request_gets_a_fault(tmp_path: Path) -> None:
         )
 
 
+async def test_unknown_soap_version_gets_its_own_fault(tmp_path: Path) -> None:
+    body = b'<Envelope xmlns="http://www.w3.org/2001/12/soap-envelope"><Body><x/></Body></Envelope>'
+    async with booking_env(tmp_path) as (_, hub):
+        for headers, element in (({}, "faultcode"), ({"content-type": "application/soap+xml"}, "Value")):
+            response = HubResponse(await hub.endpoint(IncomingCall(headers, body, "127.0.0.1", Event())))
+            assert (response.response.status, response.first(element)) == (500, "s:VersionMismatch")
+
+
 @pytest.mark.parametrize(("version", "status"), [("1.1", 500), ("1.2", 400)])
 async def test_fault_has_the_version_of_its_request(tmp_path: Path, version: Any, status: int) -> None:
     requests = [

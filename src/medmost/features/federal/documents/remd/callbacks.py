@@ -54,6 +54,7 @@ from medmost.systems.soap.envelope import (
     build_envelope,
     build_signed_envelope,
     fault_response,
+    invalid_envelope_response,
     read_message,
 )
 from medmost.systems.soap.signatures import SignatureError, check_signature
@@ -127,7 +128,7 @@ class RemdEndpoint:
         try:
             message = read_message(call.body, call.headers)
         except InvalidEnvelope as error:
-            return fault_response(call, str(error))
+            return invalid_envelope_response(call, error)
         if self._trusted:
             now = datetime.fromtimestamp(self._context.clock.now(), UTC)
             try:

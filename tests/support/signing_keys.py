@@ -14,7 +14,7 @@ ALWAYS = datetime(2000, 1, 1, tzinfo=UTC), datetime(2100, 1, 1, tzinfo=UTC)
 
 
 def ecdsa_files(
-    folder: Path, snils: str = "", valid: tuple[datetime, datetime] | None = None
+    folder: Path, snils: str = "", valid: tuple[datetime, datetime] | None = None, ogrn: str = ""
 ) -> tuple[Path, Path]:
     """Write an ECDSA key and its certificate, and return both files.
 
@@ -25,6 +25,8 @@ def ecdsa_files(
     names = [x509.NameAttribute(NameOID.COMMON_NAME, "TEST")]
     if snils:
         names.append(x509.NameAttribute(x509.ObjectIdentifier("1.2.643.100.3"), snils))
+    if ogrn:
+        names.append(x509.NameAttribute(x509.ObjectIdentifier("1.2.643.100.1"), ogrn))
     name = x509.Name(names)
     now = datetime.now(UTC)
     period = valid or (ALWAYS if snils else (now, now + timedelta(days=30, hours=1)))

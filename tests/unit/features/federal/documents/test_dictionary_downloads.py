@@ -17,11 +17,15 @@ from medmost.features.federal.documents.dictionaries import archives, store
 from medmost.features.federal.documents.dictionaries.loader import needed
 from medmost.features.federal.documents.dictionaries.names import name_of
 from medmost.features.federal.documents.dictionaries.readers import read_dictionaries
-from medmost.features.federal.documents.dictionaries.schemas import DictionaryRows, LoadDictionaries
-from medmost.features.federal.documents.dictionaries.service import load_dictionaries
+from medmost.features.federal.documents.dictionaries.schemas import (
+    DictionaryRows,
+    ListDictionaries,
+    LoadDictionaries,
+)
+from medmost.features.federal.documents.dictionaries.service import list_dictionaries, load_dictionaries
 from medmost.features.federal.documents.dictionaries.startup import import_from_config
 from medmost.features.federal.documents.drafts import DraftBuilder
-from medmost.features.federal.documents.edition_choice import KINDS_OF_DOCUMENTS
+from medmost.features.federal.documents.edition_choice import KINDS_OF_DOCUMENTS, SHOWN_ON_PORTAL
 from support.documents.clinic import CHANNELS, DRAFTS, clinic, deliver, record, sign, signature, waiting
 from support.documents.samples import EDITIONS, NSI
 from support.fakes.remd import Register
@@ -190,3 +194,51 @@ async def test_official_name_costs_a_signature_only_if_remd_asks_for_it(
             await register.work()
         assert len(await waiting(env)) == signs_again
         assert list(register.registered.values()) == [document.contents.file] * (rejection is None)
+
+
+TITLED_TESTS = [
+    ["Уникальный идентификатор", "Код LOINC", "Полное наименование", "Английское наименование", "Код НМУ"],
+    ["1999001", "", "Проба", "Test", "A09.05.777"],
+]
+
+
+@pytest.mark.parametrize("suffix", ["csv", "xlsx"])
+@pytest.mark.parametrize("index", [{}, {"columns": ["ID", "FULLNAME", "NMU"]}])
+def test_passports_titles_stand_for_the_column_names(tmp_path, suffix, index) -> None:
+    (tmp_path / "index.json").write_text(json.dumps({NSI + "11.1080": index}))
+    (tests,) = read_dictionaries(
+        write(tmp_path, {f"{NSI}11.1080_9.2.{suffix}": download(suffix, TITLED_TESTS)})
+    )
+    assert (tests.name_of("1999001"), tests.codes_with("NMU", "A09.05.777")) == ("Проба", ["1999001"])
+
+
+@pytest.mark.parametrize(
+    ("oid", "header", "code"),
+    [
+        (NSI + "99.2.368", ["Уникальный идентификатор", "Код", "Наименование"], "1"),
+        (NSI + "99.2.285", ["Уникальный идентификатор", "Код", "Название"], "N"),
+        (OTHER, ["Уникальный идентификатор", "Код", "Наименование"], "N"),
+        (OTHER, ["Код", "Синоним", "Полное название"], "1"),
+    ],
+)
+def test_titles_are_the_dictionarys_own_or_else_the_usual_ones(tmp_path, oid, header, code) -> None:
+    workbook = download("xlsx", [header, ["1", "N", "Обычный"]])
+    (dictionary,) = read_dictionaries(write(tmp_path, {f"{oid}_1.1.xlsx": workbook}))
+    assert (dictionary.codes, dictionary.name_of(code)) == ([code], "Обычный")
+
+
+@pytest.mark.parametrize("header", [[*TITLED_TESTS[0][:4], "Услуга"], ["ID", "LOINC", "FULLNAME", "EN", "X"]])
+def test_workbook_without_a_needed_column_is_rejected(tmp_path, header) -> None:
+    files = write(tmp_path, {f"{NSI}11.1080_9.2.xlsx": download("xlsx", [header, TITLED_TESTS[1]])})
+    with pytest.raises(Fatal) as raised:
+        read_dictionaries(files)
+    assert raised.value.en.endswith("missing: NMU («Код НМУ»)")
+
+
+async def test_list_names_the_dictionaries_that_choose_the_edition(tmp_path) -> None:
+    async with memory_env(tmp_path, channels=CHANNELS) as env:
+        app = SimpleNamespace(database=env.database, drafts=DraftBuilder(env.context, EDITIONS))
+        request = ListDictionaries()
+        missing = {line.oid: line for line in await list_dictionaries(app, request) if line.version is None}
+    assert request.exit_code([missing[KINDS_OF_DOCUMENTS]]) == 1
+    assert request.exit_code([missing[SHOWN_ON_PORTAL]]) == 0

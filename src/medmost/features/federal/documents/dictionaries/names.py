@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-_PREFIX: Final = "1.2.643.5.1.13.13."
+PREFIX: Final = "1.2.643.5.1.13.13."
 _NAMES: Final = {
     "11.1002": "Должности медицинских и фармацевтических работников",
     "11.1007": "Вид случая госпитализации или обращения (первичный, повторный)",
@@ -43,4 +43,4 @@ _NAMES: Final = {
 
 def name_of(oid: str, stated: str = "") -> str:
     """Return the stated name of a dictionary, or else the built-in one, or else its OID."""
-    return stated if stated not in ("", oid) else _NAMES.get(oid.removeprefix(_PREFIX), oid)
+    return stated if stated not in ("", oid) else _NAMES.get(oid.removeprefix(PREFIX), oid)

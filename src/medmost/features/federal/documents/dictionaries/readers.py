@@ -19,8 +19,10 @@ from medmost.domain.errors import Fatal
 from medmost.domain.limits import MAX_DEPTH, MAX_TABLE_BYTES, is_too_deep
 from medmost.features.federal.documents.dictionaries.archives import file_error, unpacked
 from medmost.features.federal.documents.dictionaries.model import Dictionary, column_names, version_order
+from medmost.features.federal.documents.dictionaries.titles import Titles, needed_columns
 from medmost.files.access import read_limited, reason
 from medmost.files.spreadsheets import (
+    NameOf,
     SheetRow,
     Table,
     TableError,
@@ -341,7 +343,7 @@ def _from_table(file: Path) -> Dictionary:
                 "the version is unknown: add {index} to the directory, or name the file {oid}_VERSION.csv"
             ).format(index=INDEX, oid=oid),
         )
-    tables = _tables(file, metadata.get("columns") or ())
+    tables = _tables(file, oid, metadata.get("columns") or ())
     columns = list(tables[0].columns)
     code = Dictionary(oid, "", "", columns, []).code_index
     rows = [_row(file, table, line, columns, code) for table in tables for line in table.lines]
@@ -390,10 +392,11 @@ def _restore_integers(rows: list[list[str]], columns: list[str]) -> None:
                 row[position] = re.split("[.,]", row[position])[0]
 
 
-def _tables(file: Path, columns: Sequence[str]) -> list[Table]:
+def _tables(file: Path, oid: str, columns: Sequence[str]) -> list[Table]:
     """Return the table of a file, followed by its continuations on other sheets of a workbook.
 
     `columns` are the names from `index.json`. Without them, the header is the row with the most Latin words.
+    If no such row names the code and the name, the header can have the passport's titles instead.
     """
     known = {plain_name(column): column for column in columns}
 
@@ -401,12 +404,40 @@ def _tables(file: Path, columns: Sequence[str]) -> list[Table]:
         cell = cell.strip()
         return known.get(plain_name(cell)) if known else cell if _COLUMN.fullmatch(cell) else None
 
+    titles = Titles(oid)
     try:
-        first = read_table(file, name_of, columns)
+        try:
+            tables = _read_tables(file, name_of, columns)
+            titled = [] if _has_code_and_name(oid, tables[0]) else _titled_tables(file, titles)
+        except TableError:
+            if not (titled := _titled_tables(file, titles)):
+                raise
     except OSError as error:
         raise Fatal("MM-DICT-FILE", reason(file, error)) from error
     except TableError as error:
         raise file_error(file, Message.of(error)) from error
+    tables = titled or tables
+    if titled or file.suffix.lower() != ".csv":
+        found = {column.upper() for column in tables[0].columns}
+        if missing := [titles.describe(name) for name in needed_columns(oid) if name.upper() not in found]:
+            message = _("medmost needs these columns, but they are missing: {columns}")
+            raise file_error(file, message.format(columns=", ".join(missing)))
+    return tables
+
+
+def _has_code_and_name(oid: str, table: Table) -> bool:
+    header = Dictionary(oid, "", "", list(table.columns), [])
+    return header.code_index is not None and header.name_index is not None
+
+
+def _titled_tables(file: Path, titles: Titles) -> list[Table]:
+    """Return the tables whose header has the passport's titles, or none if the file has no such header."""
+    tables = _read_tables(file, titles.column_of, ())
+    return tables if any(map(titles.column_of, tables[0].head.cells)) else []
+
+
+def _read_tables(file: Path, name_of: NameOf, columns: Sequence[str]) -> list[Table]:
+    first = read_table(file, name_of, columns)
     tables = [first]
     for sheet in first.other_sheets:
         with suppress(TableError):  # a sheet without these columns contains notes

@@ -17,7 +17,8 @@ from medmost.features.federal.documents.dictionaries.schemas import (
     ListDictionaries,
     LoadDictionaries,
 )
-from medmost.features.federal.documents.edition_choice import KINDS_OF_DOCUMENTS
+from medmost.features.federal.documents.drafts import SIGNER_ROLES_OID
+from medmost.features.federal.documents.edition_choice import KINDS_OF_DOCUMENTS, SHOWN_ON_PORTAL
 from medmost.features.federal.documents.signing_queue import retry_missing_data
 from medmost.features.federal.documents.visibility import document_kinds
 from medmost.mapping.restrictions import ASSIGNING_DICTIONARIES
@@ -77,8 +78,14 @@ def _warnings(tx: Transaction, app: App, oid: str, name: str) -> Iterator[Messag
 
 
 async def list_dictionaries(app: App, request: ListDictionaries) -> list[DictionaryLine]:  # noqa: ARG001  # the request has no parameters
-    """Return the loaded dictionaries and the missing dictionaries that templates need."""
+    """Return the loaded dictionaries and the missing dictionaries that documents need.
+
+    No edition is said to use the list of the portal's editions, because that dictionary is optional.
+    """
     used = needed(app.drafts.editions)
+    for oid in (KINDS_OF_DOCUMENTS, SIGNER_ROLES_OID):  # every registration request refers to them
+        used[oid] = {number: set[str]() for number in app.drafts.editions} | used.get(oid, {})
+    used.setdefault(SHOWN_ON_PORTAL, {})
 
     def read(tx: Transaction) -> list[DictionaryLine]:
         stored = dictionaries.loaded(tx)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 
 import pytest
+from msgspec.structs import replace
 
 from medmost.domain.states import DocumentState
 from medmost.store.channels import documents
@@ -116,3 +117,29 @@ async def test_rejected_version_number_is_incremented(tmp_path: Path) -> None:
         await register.work()
         (file,) = register.latest().values()
         assert (b'<versionNumber value="2"/>' in file, await env.states("result")) == (True, {"level": 1})
+
+
+@pytest.mark.parametrize(("mode", "searches"), [("organization", 1), ("rejected", 4), ("patient", 3)])
+async def test_one_search_covers_an_organizations_documents(tmp_path: Path, mode: str, searches: int) -> None:
+    register = Register()
+    register.silent = True
+    register.one_patient_at_a_time = mode == "rejected"
+    remd = register.at(tmp_path)
+    remd.settings = replace(remd.settings, search_by="patient" if mode == "patient" else "organization")
+    clock = ManualClock()
+    async with clinic(tmp_path, clock=clock, remd=remd) as env:
+        register.connect(env)
+        for number in range(3):
+            env.emias.put("result", record("result", document_id=f"LAB-{number}"))
+        await deliver(env)
+        await sign_all(env, tmp_path)
+        register.cards.popitem()
+        await register.work()
+        for _ in range(2):
+            clock.at += 301
+            await deliver(env)
+        assert (register.searched, await env.states("result")) == (searches, {"level": 2, "behind": 1})
+        assert len({*await registry_ids(env)} - {""}) == 2
+        clock.at += 60
+        await deliver(env)
+        assert register.searched == searches

@@ -217,20 +217,24 @@ class RemdClient:
         )
 
     async def find_document(self, card: DocumentCard, since: float, now: float) -> RemdResponse | None:
-        """Search РЭМД for a document, and return None if it is not there. Raise the same errors as `search`.
-
-        Search results may omit the registry number. In that case, resubmit the document, because the response
-        to a duplicate contains the number.
-        """
+        """Search РЭМД for a document, and return None if it is not there. Raise the errors of `search`."""
         organization, snils = organization_and_patient(card.file)
         search = Search(
             organization=organization, edition=card.edition, since=since, until=now + DAY, snils=snils
         )
         number = (await self.search(search, now)).get(card.uid)
-        if number == "":
+        return None if number is None else await self.result_of_found(card, number, now)
+
+    async def result_of_found(self, card: DocumentCard, number: str, now: float) -> RemdResponse:
+        """Return the result for a document that a search has found.
+
+        Search results may omit the registry number. In that case, resubmit the document, because the response
+        to a duplicate contains the number.
+        """
+        if not number:
             with contextlib.suppress(Transient, Refused):
                 number = (await self.register(card, str(uuid4()), now)).emdr_id
-        return None if number is None else RemdResponse("registered", number)
+        return RemdResponse("registered", number)
 
     async def _wait_for_rate_limit(self, max_wait_seconds: float) -> None:
         """Wait for the per-minute limit and for `Retry-After`. Raise Transient if the wait is too long."""

@@ -2,22 +2,25 @@
 
 from __future__ import annotations
 
+from collections import deque
 from collections.abc import Callable
+from contextlib import suppress
 from functools import partial
 from typing import Final, NamedTuple
 from uuid import UUID, uuid4
 
+import msgspec
 import structlog
 
 from medmost.domain.errors import MedmostError, Refused, Stale, Transient
 from medmost.domain.record import Side
-from medmost.features.federal.documents.cda.parse import DocumentCard
+from medmost.features.federal.documents.cda.parse import DocumentCard, organization_and_patient
 from medmost.features.federal.documents.cda.render import DataProblem
 from medmost.features.federal.documents.dictionaries.loader import DictionaryCache
 from medmost.features.federal.documents.drafts import SIGNER_ROLES_OID, load_organization, missing_data_error
 from medmost.features.federal.documents.edition_choice import KINDS_OF_DOCUMENTS
 from medmost.features.federal.documents.remd import outcomes
-from medmost.features.federal.documents.remd.client import DAY, RemdClient, RemdResponse
+from medmost.features.federal.documents.remd.client import DAY, RemdClient, RemdResponse, Search
 from medmost.store.channels import documents
 from medmost.store.channels.documents import StoredDocument
 from medmost.store.database import Database
@@ -31,7 +34,8 @@ from medmost.translation import gettext as _
 FIRST_SEARCH_SECONDS: Final = 600.0
 """Seconds before the first search for an unconfirmed document. The delay doubles with each search."""
 MAX_SEARCHES_PER_CYCLE: Final = 500
-"""The maximum number of documents to search for in one polling cycle."""
+MAX_NEW_DOCUMENTS_PER_CYCLE: Final = 2000
+"""The maximum number of newly overdue documents to read in one polling cycle."""
 _RANDOM_BYTES: Final = 10
 """The number of random bytes in a MessageID."""
 log = structlog.get_logger()
@@ -55,6 +59,24 @@ class AppliedResult(NamedTuple):
 
     is_delivery_due: bool
     registered: list[Outcome]
+
+
+_Scope = tuple[str, str]
+"""An organization's OID and an edition, which one search covers."""
+
+
+class _Unconfirmed(msgspec.Struct):
+    """A document without a result. The times are Unix timestamps."""
+
+    id: int
+    uid: str
+    scope: _Scope
+    made_at: float
+    sent_at: float
+    next_search_at: float
+
+    def back_off(self, now: float) -> None:
+        self.next_search_at = now + max(FIRST_SEARCH_SECONDS, now - self.sent_at)
 
 
 RegistrationCounter = Callable[[list[Outcome]], None]
@@ -85,7 +107,8 @@ class Registration:
         self._apply_result = handle_result
         self._on_registered = on_registered
         self._search_window_seconds = remd.settings.search_days * DAY
-        self._next_search_at: dict[str, dict[int, float]] = {}  # kind -> document ID -> Unix timestamp
+        self._known: dict[str, dict[int, _Unconfirmed]] = {}  # by kind and document ID
+        self._organization_due_at: dict[_Scope, float] = {}
 
     async def submit_document(self, document: StoredDocument, write: Write | None) -> RemdResponse:
         """Submit a document's card. If the request cannot have arrived, restore the document's state.
@@ -143,35 +166,93 @@ class Registration:
         return None
 
     async def search_unconfirmed(self, kind: str) -> None:
-        """Search РЭМД for unconfirmed documents, with exponential backoff for each document."""
+        """Search РЭМД for unconfirmed documents, with exponential backoff for each document.
+
+        One search covers an organization's documents of the last day. An older document is searched for by
+        its patient, in case the organization's results are incomplete.
+        """
         now = self._context.clock.now()
+        recent: dict[_Scope, list[_Unconfirmed]] = {}
+        single: list[_Unconfirmed] = []
+        for item in await self._unconfirmed(kind, now):
+            if self.remd.settings.search_by == "organization" and now - item.sent_at < DAY:
+                recent.setdefault(item.scope, []).append(item)
+            else:
+                single.append(item)
+        due = [
+            group
+            for group in (*recent.values(), *([item] for item in single))
+            if any(item.next_search_at <= now for item in group)
+        ]
+        due.sort(key=lambda group: min(item.next_search_at for item in group))
+        searches = deque(due)
+        try:
+            for __ in range(MAX_SEARCHES_PER_CYCLE):
+                if not searches:
+                    return
+                group = searches.popleft()
+                if len(group) == 1:
+                    await self._search_by_patient(group[0], now)
+                elif not await self._search_by_organization(group, now):
+                    searches.extendleft([item] for item in group if item.next_search_at <= now)
+        except MedmostError as error:  # a РЭМД failure must not fail the Gosuslugi polling cycle
+            log.warning("РЭМД document search failed; will retry later", code=error.code)
+
+    async def _unconfirmed(self, kind: str, now: float) -> list[_Unconfirmed]:
+        """Return the documents whose result is overdue. Each is read only when it first appears."""
         since = now - self._search_window_seconds
-        until = now - FIRST_SEARCH_SECONDS
-        sent_at = dict(
-            await self._database.read(
-                partial(documents.list_unconfirmed, kind=kind, since=since, until=until)
-            )
-        )
-        previous = self._next_search_at.get(kind, {})
-        next_search_at = self._next_search_at[kind] = {id_: previous.get(id_, 0.0) for id_ in sent_at}
-        for id_ in [id_ for id_ in sent_at if next_search_at[id_] <= now][:MAX_SEARCHES_PER_CYCLE]:
-            next_search_at[id_] = now + max(FIRST_SEARCH_SECONDS, now - sent_at[id_])
-            read = partial(documents.by_id, cipher=self._context.cipher, id_=id_)
-            if (document := await self._database.read(read)) is None:
-                continue
-            try:
-                response = await self.find_document(document)
-            except Stale:  # the document may no longer be disclosed to РЭМД
-                continue
-            except MedmostError as error:  # a РЭМД failure must not fail the Gosuslugi polling cycle
-                log.warning("РЭМД document search failed; will retry later", code=error.code)
-                return
-            if response is not None:
-                del next_search_at[id_]
-                applied = await self._database.write(
-                    partial(self._record_result, about=(document.uid, ""), response=response)
-                )
-                self._on_registered(applied.registered)
+        read = partial(documents.list_unconfirmed, kind=kind, since=since, until=now - FIRST_SEARCH_SECONDS)
+        sent_at = dict(await self._database.read(read))
+        known = self._known[kind] = {
+            id_: item for id_, item in self._known.get(kind, {}).items() if sent_at.get(id_) == item.sent_at
+        }
+        for id_ in [id_ for id_ in sent_at if id_ not in known][:MAX_NEW_DOCUMENTS_PER_CYCLE]:
+            if (document := await self._load(id_)) is not None:
+                scope = organization_and_patient(document.contents.file)[0], document.edition
+                first_at = self._organization_due_at.get(scope, 0.0)
+                known[id_] = _Unconfirmed(id_, document.uid, scope, document.made_at, sent_at[id_], first_at)
+        return list(known.values())
+
+    async def _load(self, id_: int) -> StoredDocument | None:
+        return await self._database.read(partial(documents.by_id, cipher=self._context.cipher, id_=id_))
+
+    async def _search_by_patient(self, item: _Unconfirmed, now: float) -> None:
+        item.back_off(now)
+        if (document := await self._load(item.id)) is not None:
+            with suppress(Stale):  # the document may no longer be disclosed to РЭМД
+                if (response := await self.find_document(document)) is not None:
+                    await self._store_found(item, response)
+
+    async def _search_by_organization(self, group: list[_Unconfirmed], now: float) -> bool:
+        """Search for the documents of one organization and edition. Return False if РЭМД rejects that."""
+        scope = organization, edition = group[0].scope
+        # A resent document may have been registered after its first request.
+        since = max(min(item.made_at for item in group), now - DAY) - FIRST_SEARCH_SECONDS
+        search = Search(organization=organization, edition=edition, since=since, until=now + DAY)
+        try:
+            numbers = await self.remd.search(search, self._context.clock.now())
+        except (Refused, AccessDenied, ServerFault):
+            return False
+        except MedmostError:
+            for item in group:  # the other organizations go first in the next cycle
+                item.back_off(now)
+            raise
+        self._organization_due_at[scope] = now + FIRST_SEARCH_SECONDS
+        for item in group:
+            item.back_off(now)
+        for item in group:
+            if item.uid in numbers and (document := await self._load(item.id)) is not None:
+                with suppress(Stale, Refused):
+                    card = await self._database.read(partial(self._build_card, document=document))
+                    response = await self.remd.result_of_found(
+                        card, numbers[item.uid], self._context.clock.now()
+                    )
+                    await self._store_found(item, response)
+        return True
+
+    async def _store_found(self, item: _Unconfirmed, response: RemdResponse) -> None:
+        record = partial(self._record_result, about=(item.uid, ""), response=response)
+        self._on_registered((await self._database.write(record)).registered)
 
     def _record_result(
         self, tx: Transaction, about: tuple[str, str], response: RemdResponse

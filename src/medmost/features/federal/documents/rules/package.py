@@ -7,11 +7,12 @@ reads one JSON string for each document, and prints the list of its violations.
 
 from __future__ import annotations
 
+import os
 import re
 import sys
 from pathlib import Path
 from typing import Any, Final
-from urllib.parse import unquote
+from urllib.parse import quote, unquote_to_bytes
 
 import orjson
 from lxml import etree
@@ -58,7 +59,7 @@ class Package:
         parser = etree.XMLParser(resolve_entities=False, no_network=True)
         parser.resolvers.add(outside)
         try:
-            result = build(etree.parse(file, parser))
+            result = build(etree.fromstring(file.read_bytes(), parser, base_url=_url_of(file)).getroottree())
         except (etree.LxmlError, OSError) as error:
             raise self._invalid(file, outside.refusal or verbatim(str(error))) from None
         if outside.refusal is not None:
@@ -88,7 +89,7 @@ class Package:
             raise self._invalid(file, verbatim(" ".join(str(error).split())[:300])) from None
 
     def _invalid(self, file: Path, reason: Message) -> UnusablePackage:
-        name = file.relative_to(self._folder)
+        name = os.fsencode(file.relative_to(self._folder)).decode(errors="replace")
         return UnusablePackage(verbatim("{name}: {reason}").format(name=name, reason=reason))
 
     def violations(self, document: str) -> list[Message]:
@@ -149,6 +150,11 @@ def _describe_xsd_error(root: etree._Element, error: Any) -> Message:
     return verbatim("XSD: {path}: {reason}").format(path=path, reason=reason)
 
 
+def _url_of(file: Path) -> str:
+    """Escape a path for lxml, which needs UTF-8. The ministry's archives have their names in cp866."""
+    return quote(os.fsencode(file))
+
+
 class _OutsideFiles(etree.Resolver):  # type: ignore[misc]  # lxml has no type annotations
     """A resolver that rejects every URL, and every file outside a directory."""
 
@@ -157,9 +163,11 @@ class _OutsideFiles(etree.Resolver):  # type: ignore[misc]  # lxml has no type a
         self.refusal: Message | None = None
 
     def resolve(self, url: str, _id: str, context: Any) -> Any:
-        paths = (Path(url), Path(unquote(url)))
-        if all(path.is_absolute() and path.resolve().is_relative_to(self._folder) for path in paths):
-            return None
+        path = Path(os.fsdecode(unquote_to_bytes(url)))
+        if path.is_absolute() and path.resolve().is_relative_to(self._folder):
+            if not path.is_file():  # libxml2 decides whether the schema can do without it
+                return self.resolve_filename(os.fsencode(path), context)
+            return self.resolve_string(path.read_bytes(), context, base_url=_url_of(path))
         self.refusal = _("it refers to {url}, which is outside the package").format(url=url)
         return self.resolve_string("<rejected/>", context)
 

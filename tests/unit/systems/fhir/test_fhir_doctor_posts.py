@@ -4,11 +4,22 @@ from __future__ import annotations
 
 import pytest
 
+from medmost.domain.states import DocumentState
+from medmost.store.channels import documents
 from medmost.store.records import pairs
-from support.documents.clinic import CHANNELS, DRAFTS, load_dictionaries, send_documents
+from support.documents.clinic import (
+    CHANNELS,
+    DRAFTS,
+    deliver,
+    load_dictionaries,
+    restart,
+    send_documents,
+    sign_all,
+    waiting,
+)
 from support.documents.fhir_laboratory import NSI, laboratory, signed_report
 from support.documents.samples import codes_in
-from support.memory.fhir_clinic import CLINIC, CLINICS, coded, ref
+from support.memory.fhir_clinic import CLINIC, CLINICS, coded, directory, ref
 
 
 @pytest.mark.parametrize(
@@ -42,3 +53,65 @@ async def test_second_position_counts_only_at_the_same_clinic(tmp_path, employer
         assert codes_in(draft.body, "11.1002") == expected
     else:
         assert ["several positions" in problem.en for problem in draft.problems] == [True]
+
+
+ROLE = {
+    "resourceType": "PractitionerRole",
+    "id": "role",
+    "practitioner": ref("Practitioner/doctor"),
+    "organization": ref("Organization/clinic"),
+    "code": [coded("35", NSI + "11.1002")],
+}
+ENDED_ROLE = ROLE | {"period": {"end": "2020-01-01"}}
+
+
+def documents_in(folder):
+    async def prepare(app) -> None:
+        send_documents(app, folder)
+        await load_dictionaries(app)
+
+    return prepare
+
+
+async def rejections(app) -> list[str]:
+    rows = await app.database.read(lambda tx: app.context.load_pairs(tx, pairs.latest_ids(tx, "result", 9)))
+    return [row.pair.rejection.detail for row in rows.values() if row.pair.rejection]
+
+
+@pytest.mark.parametrize("doctor", ["Practitioner/doctor", "PractitionerRole/role"])
+@pytest.mark.parametrize(
+    ("resources", "has_left"),
+    [
+        ([ENDED_ROLE], True),
+        ([directory()[1] | {"active": False}], True),
+        ([ENDED_ROLE, ROLE | {"id": "new"}], False),
+    ],
+)
+async def test_former_doctors_result_is_rejected_with_that_reason(
+    tmp_path, doctor, resources, has_left
+) -> None:
+    clinic = laboratory()
+    report = signed_report("Observation/o", resultsInterpreter=[ref(doctor)])
+    clinic.put(*resources, report)
+    async with clinic.synchronized(tmp_path, documents_in(tmp_path), channels=CHANNELS) as app:
+        await deliver(app)
+        assert ["больше не работает" in reason for reason in await rejections(app)] == [True] * has_left
+        assert len(await waiting(app)) == (not has_left)
+
+        clinic.put(directory()[1], ROLE, report)
+        await app.synchronize()
+        assert (await rejections(app), len(await waiting(app))) == ([], 1)
+
+
+async def test_signed_document_outlasts_its_doctors_employment(tmp_path) -> None:
+    clinic = laboratory()
+    report = signed_report("Observation/o", resultsInterpreter=[ref("Practitioner/doctor")])
+    clinic.put(report)
+    async with clinic.synchronized(tmp_path, documents_in(tmp_path), channels=CHANNELS) as app:
+        await deliver(app)
+        await sign_all(app, tmp_path)
+        clinic.put(ENDED_ROLE, directory()[1] | {"active": False}, report)
+        await app.synchronize()
+        await restart(app, tmp_path)
+        assert await rejections(app) == []
+        assert await app.database.read(documents.count) == {DocumentState.SIGNED: 1}

@@ -43,7 +43,7 @@ from medmost.store.records import pairs, patients
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context
-from medmost.systems.fhir.normalize.participants import has_several_posts
+from medmost.systems.fhir.normalize.participants import doctor_has_left, has_several_posts
 from medmost.translation import Message, join
 from medmost.translation import gettext as _
 
@@ -56,6 +56,9 @@ _PREVIOUS_EDITIONS: Final = ("75", "110")
 """Older editions, which are used only if the newer ones are hidden from citizens or cannot be registered."""
 _VACCINATION_EDITION: Final = "170"
 _CHOOSE_ANOTHER_EDITION: Final = _("Choose another one in gosuslugi.remd.editions")
+_DOCTOR_HAS_LEFT: Final = _(
+    "the doctor has left the clinic and cannot sign; to send the document, name another doctor in the record"
+)
 
 SIGNER_ROLES_OID: Final = "1.2.643.5.1.13.13.99.2.368"
 """The OID of the dictionary of signer roles."""
@@ -95,6 +98,7 @@ class DraftBuilder:
         samples: Whether the simulator's sample dictionaries may be used.
         own_codes: The official codes for the clinics' own codes and spellings.
         defaults_confirmed: Whether the organization has confirmed the built-in assumed values.
+        signed_in_emias: Whether EMIAS creates the files, so that an edition needs no template.
     """
 
     def __init__(
@@ -107,6 +111,7 @@ class DraftBuilder:
         samples: bool = True,
         own_codes: OwnCodes | None = None,
         defaults_confirmed: bool = False,
+        signed_in_emias: bool = False,
     ) -> None:
         self.dictionary_cache = DictionaryCache()
         self.editions = editions
@@ -122,6 +127,7 @@ class DraftBuilder:
         } | self._configured
         self._allow_samples = samples
         self._defaults_confirmed = defaults_confirmed
+        self._signed_in_emias = signed_in_emias
         for edition in editions.values():
             if not edition.is_builtin:  # report errors in custom templates at startup
                 codes_used(edition)
@@ -242,6 +248,7 @@ class DraftBuilder:
         created_at: float | None = None,
         *,
         signed_edition: str | None = None,
+        has_signature: bool = False,
         wording: Wording = Wording.CURRENT,
     ) -> Draft:
         """Render the file for the current EMIAS version of a record.
@@ -251,6 +258,7 @@ class DraftBuilder:
             created_at: The date of the document, in UTC seconds. The default is the current time.
             signed_edition: The edition in which a doctor has already signed this version. It is used while
                 it is valid, whatever the settings are.
+            has_signature: Whether the doctor has signed the file that this draft is compared with.
 
         Raises:
             Refused MM-DOC-NONE: No edition applies to the record, or its contents are not stored.
@@ -281,6 +289,8 @@ class DraftBuilder:
                     [DataProblem(empty[0], *join(": ", (title, _("the value is missing"))))]
                 )
             raise _no_document_error(_("no edition applies to it"))
+        if self._signed_in_emias and edition.has_empty_template:
+            raise _no_document_error(_("EMIAS creates the files of this edition"))
         if wording is Wording.RELEASED_BUILTIN:
             edition = builtin_editions().get(edition.number, edition)
         number = DocumentNumber(str(row.pair.id), version)
@@ -301,8 +311,11 @@ class DraftBuilder:
         titles = document_titles(self._kinds(), kind)
         as_released = wording is not Wording.CURRENT
         rendered = render(edition, data, dictionaries, titles, clinic_codes, as_released=as_released)
-        problems = _with_reason_for_post(rendered.problems, doc, record) or self._date_errors(
-            tx, edition, rendered.body
+        problems = (
+            (DataProblem("", *_DOCTOR_HAS_LEFT),)
+            if not has_signature and doctor_has_left(doc)
+            else _with_reason_for_post(rendered.problems, doc, record)
+            or self._date_errors(tx, edition, rendered.body)
         )
         doctor = " ".join(str(record[name]) for name in _DOCTOR_NAME_FIELDS if record.get(name))
         return Draft(

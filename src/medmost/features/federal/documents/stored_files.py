@@ -55,6 +55,7 @@ def matching_draft(
             fields,
             document.made_at,
             signed_edition=document.edition if is_signed else None,
+            has_signature=contents.by_doctor is not None,
             wording=wording,
         )
         if draft.body == contents.file:

@@ -7,13 +7,14 @@ from __future__ import annotations
 
 from medmost.domain.record import Doc
 from medmost.systems.fhir.contacts import current_name, full_name, name_parts
-from medmost.systems.fhir.datatypes import copied, element, elements, has_ended, label, string
+from medmost.systems.fhir.datatypes import copied, element, elements, has_ended, label, period_days, string
 from medmost.systems.fhir.graph import Graph
 from medmost.systems.fhir.normalize.references import identify
 from medmost.systems.fhir.terminology import POSTS, code_in
 
 PRIVATE = "urn:medmost:"
 _SEVERAL_POSTS = "several-posts"
+_HAS_LEFT = "has-left"
 
 
 def set_extension(owner: Doc, name: str, value: str) -> None:
@@ -26,7 +27,8 @@ def set_extension(owner: Doc, name: str, value: str) -> None:
 def describe_doctor(doctor: Doc, container: Doc, graph: Graph, clinic: Doc | None = None) -> None:
     """Add the name and the post to a reference to a Practitioner or a PractitionerRole.
 
-    Of several posts, the one at the record's `clinic` applies.
+    Of several posts, the one at the record's `clinic` applies. A doctor who has left keeps the last post, so
+    that the documents that they have signed stay current.
     """
     if doctor.get("type", "Practitioner") != "Practitioner":
         doctor.pop("identifier", None)  # an organization's OID is not a doctor's SNILS
@@ -41,12 +43,19 @@ def describe_doctor(doctor: Doc, container: Doc, graph: Graph, clinic: Doc | Non
         ("last-name", "first-name", "patronymic"), (family, *given) if given else (), strict=False
     ):
         set_extension(doctor, part, value)
-    roles = [role]
-    if not role and "lastUpdated" in element(person, "meta") and graph.terms.table(POSTS):
+    is_employed = bool(role) and _is_current(role, graph)
+    stored = []
+    if not is_employed and "lastUpdated" in element(person, "meta") and graph.terms.table(POSTS):
         stored = graph.referrers("PractitionerRole", "practitioner", person)
-        roles = [entry for entry in stored if entry.get("active", True) and not has_ended(entry, graph.today)]
+    current = [entry for entry in stored if _is_current(entry, graph)]
+    if (person.get("active") is False or (stored and not current)) and graph.terms.table(POSTS):
+        set_extension(doctor, _HAS_LEFT, "true")
+    roles = [role] if role else current
     qualifications = [element(entry, "code") for entry in elements(person, "qualification")]
     posts = _posts_of(roles) or _posts(qualifications)
+    if not posts and not roles:
+        roles = _last_held(stored)
+        posts = _posts_of(roles)
     if len(posts) > 1 and (oid := string(element(clinic or {}, "identifier"), "value")):
         posts = _posts_at(oid, roles, container, graph) or posts
     if len(posts) == 1:
@@ -55,11 +64,30 @@ def describe_doctor(doctor: Doc, container: Doc, graph: Graph, clinic: Doc | Non
         set_extension(doctor, _SEVERAL_POSTS, ", ".join(sorted(posts)))
 
 
+def _is_current(role: Doc, graph: Graph) -> bool:
+    return bool(role.get("active", True)) and not has_ended(role, graph.today)
+
+
+def _last_held(roles: list[Doc]) -> list[Doc]:
+    """Return the roles that ended last. A role that is only marked as inactive counts as the latest."""
+    ends = [period_days(element(role, "period")).get("end", "9999") for role in roles]
+    return [role for role, end in zip(roles, ends, strict=True) if end == max(ends)]
+
+
 def has_several_posts(doc: Doc) -> bool:
     """Return whether a normalized record names a doctor whose post is ambiguous."""
+    return _has_doctor_with(doc, _SEVERAL_POSTS)
+
+
+def doctor_has_left(doc: Doc) -> bool:
+    """Return whether a normalized record names a doctor who is inactive, or whose roles have all ended."""
+    return _has_doctor_with(doc, _HAS_LEFT)
+
+
+def _has_doctor_with(doc: Doc, name: str) -> bool:
     actors = [element(performer, "actor") for performer in elements(doc, "performer")]
     return any(
-        extension.get("url") == PRIVATE + _SEVERAL_POSTS
+        extension.get("url") == PRIVATE + name
         for doctor in (*elements(doc, "resultsInterpreter"), *actors)
         for extension in elements(doctor, "extension")
     )

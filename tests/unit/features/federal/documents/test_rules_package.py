@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+import os
 import select
 import shutil
 import socket
 import sys
-from contextlib import aclosing
+from contextlib import aclosing, nullcontext
 from pathlib import Path
 
 import pytest
@@ -14,8 +15,10 @@ from lxml import etree
 from msgspec.structs import replace
 from typer.testing import CliRunner
 
+from medmost.domain.errors import Fatal
 from medmost.features.federal.documents import cli
 from medmost.features.federal.documents.cda.editions import load_editions
+from medmost.features.federal.documents.drafts import DraftBuilder
 from medmost.features.federal.documents.rules import validator
 from medmost.features.federal.documents.rules.package import Package, UnusablePackage
 from medmost.features.federal.documents.schemas import CheckDocuments, ShowDocument
@@ -236,3 +239,31 @@ def test_builtin_templates_are_copied_only_to_a_new_directory(tmp_path: Path) ->
     (target / "header.xml").write_text("edited")
     assert CliRunner().invoke(cli.app, ["templates", str(target)]).exit_code == 2
     assert (target / "header.xml").read_text() == "edited"
+
+
+@pytest.mark.parametrize("signed_in_emias", [True, False])
+async def test_empty_template_is_accepted_only_for_files_that_are_signed_in_emias(
+    tmp_path, signed_in_emias
+) -> None:
+    (tmp_path / "own/170").mkdir(parents=True)
+    (tmp_path / "own/170/document.xml").write_text("\n")
+    async with clinic(tmp_path) as env:
+        for kind in ("result", "vaccination"):
+            env.emias.put(kind, record(kind))
+        await env.engine.poll_once()
+        app = app_of(env, tmp_path, CONFIG)
+        app.drafts = DraftBuilder(
+            env.context, load_editions(tmp_path / "own"), signed_in_emias=signed_in_emias
+        )
+        with nullcontext() if signed_in_emias else pytest.raises(Fatal, match="170"):
+            response = await check_documents(app, CheckDocuments())
+            assert (response.whole, response.lacking) == (1, 0)
+
+
+@pytest.mark.slow
+def test_package_loads_with_file_names_in_cp866(tmp_path: Path) -> None:
+    inner = write_package(tmp_path, imports='<include schemaLocation="types.xsd"/>').parents[1]
+    (inner / "xsd/XSD CDA/types.xsd").write_text('<schema xmlns="http://www.w3.org/2001/XMLSchema"/>')
+    inner.rename(inner.with_name(os.fsdecode("Протокол 100%20".encode("cp866"))))
+    document = '<ClinicalDocument xmlns="urn:hl7-org:v3"><templateId root="1"/></ClinicalDocument>'
+    assert [violation.en for violation in Package(tmp_path, TEMPLATE_ID).violations(document)] == ["У1-3"]

@@ -12,6 +12,7 @@ from medmost.domain.errors import Fatal
 from medmost.domain.record import Fields
 from medmost.features.federal.documents.cda.template_files import (
     ASSUMED,
+    TEMPLATE,
     TemplateFiles,
     read_directory,
 )
@@ -58,6 +59,11 @@ class Edition(EditionFile, frozen=True, kw_only=True):
         """Whether the assumed values are the built-in ones, which the organization must confirm."""
         path = self.files.path_of(ASSUMED)
         return path is not None and path.is_relative_to(BUILTIN_EDITIONS_DIR)
+
+    @property
+    def has_empty_template(self) -> bool:
+        """Whether the edition only describes files that are created elsewhere."""
+        return self.files.is_empty(TEMPLATE)
 
     def applies_to(self, kind: str, fields: Fields) -> bool:
         """Return whether this edition applies to a record."""

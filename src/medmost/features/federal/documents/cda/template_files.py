@@ -5,6 +5,7 @@ from __future__ import annotations
 import hashlib
 import os
 import traceback
+from codecs import BOM_UTF8
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from contextvars import ContextVar
@@ -72,6 +73,9 @@ class TemplateFiles(BaseLoader):
 
     def path_of(self, name: str) -> Path | None:
         return self._files[name][0] if name in self._files else None
+
+    def is_empty(self, name: str) -> bool:
+        return name in self._files and not self._files[name][1].removeprefix(BOM_UTF8).strip()
 
     def describe(self, number: str, error: Exception) -> Fatal:
         """Return the error for an exception in these templates, with its file and line."""

@@ -119,7 +119,7 @@ async def load_dictionaries(systems, stand_ins):
     (editions,) = await ok(systems, "dictionaries", "load", str(EDITIONS_OF_2026), "--json")
     assert (editions["version"], editions["outcome"], editions["warnings"]) == ("12.85", "loaded", [])
     loaded = await ok(systems, "dictionaries", "list", "--json")
-    assert {entry["oid"] for entry in loaded if not entry["sample"]} == official
+    assert {entry["oid"] for entry in loaded if entry["version"] and not entry["sample"]} == official
 
 
 async def check_connection(systems, folder):

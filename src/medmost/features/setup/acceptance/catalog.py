@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 
 import msgspec
 
-from medmost.domain.kinds import Kind
+from medmost.domain.kinds import BUILTIN_KINDS, Kind
 from medmost.domain.record import Side
 from medmost.features.setup.acceptance import requirements
 from medmost.features.setup.acceptance.requirements import CheckFunction, MakeFields, Requirement
@@ -166,13 +166,15 @@ AFTER = [
 ]
 
 
-def registry(mappings: Mapping[str, KindMapping]) -> Iterator[Requirement]:
+def registry(mappings: Mapping[str, KindMapping], unwritable: Collection[str] = ()) -> Iterator[Requirement]:
     """Yield all requirements in execution order.
 
     IDs are stable, so reports from different runs can be compared.
     """
     access, consents = BEFORE
-    entered = [(side, kind, _with_known_references(kind, make, mappings)) for side, kind, make in ENTERED]
+    entered = [
+        (side, kind, _with_known_references(kind, make, mappings, unwritable)) for side, kind, make in ENTERED
+    ]
     if any(_uses_exchange(mapping.kind) for mapping in mappings.values()):
         yield access
     else:
@@ -180,44 +182,60 @@ def registry(mappings: Mapping[str, KindMapping]) -> Iterator[Requirement]:
     for number, (side, kind, make_fields) in enumerate(entered, 1):
         if kind == "visit" and side is Side.EMIAS:
             yield consents
-        yield _of_kind(
-            f"2.{number}",
-            APPEARS,
-            side,
-            mappings[kind].kind,
-            requirements.check_create(side, kind, make_fields),
-        )
+        check = requirements.check_create(side, kind, make_fields)
+        yield _of_kind(f"2.{number}", APPEARS, side, kind, check, mappings=mappings)
     for number, (side, kind, make_fields) in enumerate(entered, 1):
-        yield _of_kind(
-            f"3.{number}",
-            FOLLOWS,
-            side,
-            mappings[kind].kind,
-            requirements.check_update(side, kind, make_fields),
-        )
+        check = requirements.check_update(side, kind, make_fields)
+        yield _of_kind(f"3.{number}", FOLLOWS, side, kind, check, mappings=mappings)
     yield from AFTER
 
 
-def inapplicable_reason(kinds: Sequence[str], mappings: Mapping[str, KindMapping]) -> Message | None:
+def inapplicable_reason(
+    kinds: Sequence[str], mappings: Mapping[str, KindMapping], unwritable: Collection[str]
+) -> Message | None:
     """Return why a requirement for these kinds does not apply, or None if it does.
 
-    The tests write records to Gosuslugi and read them back, which only the exchange API allows.
+    The tests write records to Gosuslugi and read them back, which only the exchange API allows. The clinic's
+    system must have the kinds too, and they must not be `unwritable` there.
     """
-    obstacles = [_outside_exchange(kind, mappings) for kind in kinds]
+    obstacles = [_untestable(kind, mappings, unwritable) for kind in kinds]
     if not obstacles or not all(obstacles):
         return None
-    names = ", ".join(sorted(set[str]().union(*obstacles)))
-    return _("these data types do not use the exchange API: {kinds}").format(kinds=names)
+    names = set[str]().union(*obstacles)
+    absent = names - mappings.keys()
+    outside = {name for name in names - absent if not _uses_exchange(mappings[name].kind)}
+    reasons = [
+        text.format(kinds=", ".join(sorted(group)))
+        for text, group in (
+            (_("the clinic's system does not have these data types: {kinds}"), absent),
+            (_("these data types do not use the exchange API: {kinds}"), outside),
+            (
+                _("test records of these types cannot be entered in the clinic's system: {kinds}"),
+                names - absent - outside,
+            ),
+        )
+        if group
+    ]
+    return Message("; ".join(reason.ru for reason in reasons), "; ".join(reason.en for reason in reasons))
 
 
-def _outside_exchange(name: str, mappings: Mapping[str, KindMapping]) -> set[str]:
-    """Return the kinds that a test record of this kind needs in Gosuslugi, but that use another channel."""
+def absent_kinds(mappings: Mapping[str, KindMapping]) -> list[str]:
+    """Return the built-in kinds that the clinic's system does not have."""
+    return [kind for kind in BUILTIN_KINDS if kind not in mappings]
+
+
+def _untestable(name: str, mappings: Mapping[str, KindMapping], unwritable: Collection[str]) -> set[str]:
+    """Return the kinds that a test record of this kind needs, but that cannot be tested."""
+    if name not in mappings or name in unwritable:
+        return {name}
     kind = mappings[name].kind
     if not _uses_exchange(kind):
         return {name}
     needed = [parent for field, parent in kind.parents.items() if kind.field(field).required]
     needed += AFFECTED_KINDS.get(name, ())
-    return {obstacle for other in needed if other != name for obstacle in _outside_exchange(other, mappings)}
+    return {
+        obstacle for other in needed if other != name for obstacle in _untestable(other, mappings, unwritable)
+    }
 
 
 def _uses_exchange(kind: Kind) -> bool:
@@ -225,18 +243,24 @@ def _uses_exchange(kind: Kind) -> bool:
 
 
 def _with_known_references(
-    kind: str, make_fields: MakeFields, mappings: Mapping[str, KindMapping]
+    kind: str, make_fields: MakeFields, mappings: Mapping[str, KindMapping], unwritable: Collection[str]
 ) -> MakeFields:
     """Return `make_fields` without the optional references to test records that are not created."""
-    parents = mappings[kind].kind.parents
-    omitted = {field: None for field, parent in parents.items() if _outside_exchange(parent, mappings)}
+    parents = mappings[kind].kind.parents if kind in mappings else {}
+    omitted = {field: None for field, parent in parents.items() if _untestable(parent, mappings, unwritable)}
     return lambda sandbox: make_fields(sandbox) | omitted
 
 
 def _of_kind(
-    id_: str, texts: tuple[Message, Message, Message], side: Side, kind: Kind, check: CheckFunction
+    id_: str,
+    texts: tuple[Message, Message, Message],
+    side: Side,
+    kind: str,
+    check: CheckFunction,
+    *,
+    mappings: Mapping[str, KindMapping],
 ) -> Requirement:
     """Build a requirement from its text, method and result. The text takes the kind and the side."""
     text, method, expected = texts
-    text = text.format(kind=kind.title, side=NAMES[side])
-    return Requirement(id_, text, method, expected, check, (kind.name,))
+    title = mappings[kind].kind.title if kind in mappings else kind
+    return Requirement(id_, text.format(kind=title, side=NAMES[side]), method, expected, check, (kind,))

@@ -64,7 +64,12 @@ def _show(result: Acceptance, files: list[str]) -> None:
     good = localized(_("The tests passed"))
     out.print(good if result.passed else localized(_("The tests failed")))
     if result.not_applicable:
-        note = _("Requirements that were not tested because they require the exchange API: {count}")
+        note = _(
+            "Requirements that do not apply to these channels or this system, and were not tested: {count}"
+        )
         out.print(localized(note.format(count=len(result.not_applicable))))
+    if result.absent_kinds:
+        note = _("Not applicable, because the clinic's system does not have them: {kinds}")
+        out.print(localized(note.format(kinds=", ".join(result.absent_kinds))))
     for name in files:
         out.print(name)

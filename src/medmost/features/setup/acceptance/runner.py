@@ -4,13 +4,18 @@ from __future__ import annotations
 
 import secrets
 import time
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Collection, Mapping
 from datetime import UTC, datetime
 
 import msgspec
 
 from medmost.domain.record import Side
-from medmost.features.setup.acceptance.catalog import ENTERED_KINDS, inapplicable_reason, registry
+from medmost.features.setup.acceptance.catalog import (
+    ENTERED_KINDS,
+    absent_kinds,
+    inapplicable_reason,
+    registry,
+)
 from medmost.features.setup.acceptance.requirements import run_requirement
 from medmost.features.setup.acceptance.sample_records import TestRecords
 from medmost.features.setup.acceptance.sandbox import DELIVERY_TIMEOUT_SECONDS, open_sandbox
@@ -35,6 +40,7 @@ class AcceptanceReport(msgspec.Struct):
     finished: str = ""
     read_only: bool = False
     not_applicable: list[InapplicableRequirement] = []
+    absent_kinds: list[str] = []
 
     @property
     def passed(self) -> bool:
@@ -46,20 +52,28 @@ async def accept(
     systems: Mapping[Side, System],
     *,
     read_only: bool = False,
+    unwritable: Collection[str] = (),
     timeout_seconds: float = DELIVERY_TIMEOUT_SECONDS,
     progress: Callable[[str, int, int | None], None] = lambda *__: None,
 ) -> AcceptanceReport:
     """Test every applicable requirement in order, continuing after failures.
 
     `timeout_seconds` is the number of seconds to wait for pending deliveries. Test records are always cleaned
-    up, and the last requirement lists any that could not be deleted.
+    up, and the last requirement lists any that could not be deleted. `unwritable` lists the kinds whose
+    records the tests cannot enter in the clinic's system.
     """
     tag = secrets.token_hex(4)
-    protocol = AcceptanceReport(_now(context), tag, read_only=read_only)
-    requirements = [item for item in registry(context.mappings) if not read_only or item.id in READ_ONLY]
-    cleanup_reason = inapplicable_reason(ENTERED_KINDS, context.mappings)
+    protocol = AcceptanceReport(
+        _now(context), tag, read_only=read_only, absent_kinds=absent_kinds(context.mappings)
+    )
+    requirements = [
+        item for item in registry(context.mappings, unwritable) if not read_only or item.id in READ_ONLY
+    ]
+    cleanup_reason = inapplicable_reason(ENTERED_KINDS, context.mappings, unwritable)
     tests_cleanup = not read_only and cleanup_reason is None
-    applicable = [item for item in requirements if inapplicable_reason(item.kinds, context.mappings) is None]
+    applicable = [
+        item for item in requirements if inapplicable_reason(item.kinds, context.mappings, unwritable) is None
+    ]
     total = len(applicable) + tests_cleanup
     async with open_sandbox(
         context, systems, TestRecords(tag, datetime.fromtimestamp(context.clock.now(), UTC)), timeout_seconds
@@ -68,7 +82,7 @@ async def accept(
         try:
             for requirement in requirements:
                 texts = (requirement.text, requirement.method, requirement.expected)
-                if reason := inapplicable_reason(requirement.kinds, context.mappings):
+                if reason := inapplicable_reason(requirement.kinds, context.mappings, unwritable):
                     protocol.not_applicable.append(_inapplicable(requirement.id, texts, reason))
                     continue
                 started = time.monotonic()

@@ -32,7 +32,7 @@ class RequirementResult(Struct, frozen=True):
 
 
 class InapplicableRequirement(Struct, frozen=True):
-    """A requirement that the installation's channels cannot meet. It has neither passed nor failed.
+    """A requirement that does not apply to the installation. It has neither passed nor failed.
 
     `reason` has the Russian and the English text.
     """
@@ -48,6 +48,7 @@ class Acceptance(Struct, kw_only=True):
 
     `failed` lists the IDs of the failed requirements, `tag` marks the records that the run created, and
     `mapping` is the hash of the mappings. A requirement is either in `tried` or in `not_applicable`.
+    `absent_kinds` lists the built-in data types that the clinic's system does not have.
     """
 
     passed: bool
@@ -59,6 +60,7 @@ class Acceptance(Struct, kw_only=True):
     read_only: bool
     mapping: str
     not_applicable: list[InapplicableRequirement] = []
+    absent_kinds: list[str] = []
 
 
 @operation("accept", Right.SETTINGS)

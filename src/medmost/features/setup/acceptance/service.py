@@ -6,7 +6,9 @@ import msgspec
 
 from medmost.app import App
 from medmost.config.guesses import unconfirmed_error
+from medmost.config.system_files import systems_of
 from medmost.domain.errors import Fatal
+from medmost.domain.record import Side
 from medmost.features.common.service import append_journal_entry
 from medmost.features.setup.acceptance.runner import accept
 from medmost.features.setup.acceptance.schemas import Acceptance, AcceptSystems
@@ -34,7 +36,12 @@ async def accept_systems(app: App, request: AcceptSystems, progress: Progress) -
                     "first"
                 ).format(kinds=kinds),
             )
-    protocol = await accept(app.context, app.systems, read_only=request.read_only, progress=progress)
+    clinic = systems_of(app.config)[Side.EMIAS]
+    # A FHIR record is assembled from several resources, so writing it is not what the clinic's staff do.
+    unwritable = [kind for kind in app.context.mappings if clinic.fhir or clinic.for_kind(kind).read_only]
+    protocol = await accept(
+        app.context, app.systems, read_only=request.read_only, unwritable=unwritable, progress=progress
+    )
     failed = [result.id for result in protocol.tried if not result.passed]
     entry = {"act": "accept", "tag": protocol.tag, "passed": protocol.passed, "failed": failed}
     entry |= {"actor": request.actor, "mapping": app.mapping_hash}

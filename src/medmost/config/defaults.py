@@ -5,17 +5,23 @@ from __future__ import annotations
 import base64
 import os
 import secrets
+from functools import partial
 from pathlib import Path
-from typing import Final
+from typing import Final, Literal
 
 from medmost.config.custom_system import EMIAS, required_settings
 from medmost.config.secrets import KEY_BYTES
+from medmost.config.settings import known_kinds
+from medmost.config.validation import FER_KINDS
 from medmost.domain.errors import Fatal
 from medmost.domain.kinds import BUILTIN_KINDS
 from medmost.files.access import make_directory, reason, write_new
+from medmost.systems.adapter.definition.language import SystemFile
 from medmost.systems.adapter.definition.load import find_system
 from medmost.translation import gettext as _
 
+Route = Literal["exchange", "federal"]
+"""How records reach Gosuslugi: through the exchange API, or through REMD and FER."""
 CONSENT_TEMPLATE: Final = Path(__file__).with_name("consent.yaml")
 """The built-in text of the citizen's consent. A file of the same name in `templates/` overrides it."""
 _MAIN_TEMPLATE: Final = """\
@@ -73,10 +79,17 @@ deadline = 20                     # секунд на одну запись / wr
 [gate.defaults]                   # остальные настройки — в разделе gate / other settings go in a gate table
 profile = "clinic"                # пороги опытной эксплуатации / trial thresholds: clinic | production
 
+"""
+_NO_HORIZON: Final = """\
 # [horizon]                       # глубина истории в днях / days of history to synchronize; default: all
 # visit = 365
 # result = 365
-
+"""
+_FEDERAL_HORIZON: Final = """\
+[horizon]                         # глубина истории в днях / days of history to synchronize
+result = 90                       # каждый результат подписывает врач / a doctor signs each of these results
+"""
+_STAGES: Final = """
 [stages]                          # stopped | observe | double-entry или shadow | roll-out:1|5|25|100 | full
 """
 _RATE_LIMIT: Final = """\
@@ -96,6 +109,21 @@ key = "file:secrets/gosuslugi.key.pem"           # закрытый ключ о�
 certificate = "file:secrets/gosuslugi.cert.pem"
 webhook_secret = "file:secrets/gosuslugi.webhook"
 {_RATE_LIMIT}
+[emias]
+"""
+_FEDERAL_TEMPLATE: Final = """\
+# Система клиники и федеральные сервисы. Адреса и ключи вводит medmost access
+# The clinic's system and the federal services. `medmost access` enters the URLs and keys
+
+[gosuslugi]
+base_url = "https://www.gosuslugi.ru"            # портал для граждан / the citizens' portal
+environment = "test"                             # как environment.name / the same as environment.name
+signer = "openssl-gost"
+key = "file:secrets/gosuslugi.key.pem"           # закрытый ключ организации / the organization's private key
+certificate = "file:secrets/gosuslugi.cert.pem"
+
+[gosuslugi.channels]                             # канал каждого типа данных / the channel of each data type
+{channels}
 [emias]
 """
 _EMIAS_TEMPLATE: Final = """\
@@ -119,7 +147,18 @@ _CREDENTIALS: Final = {
 }
 
 
-def _render_systems(name: str, folder: Path) -> str:
+def _federal_channels(system: SystemFile, folder: Path) -> str:
+    """Return the lines of `gosuslugi.channels`. A service whose data types the clinic lacks is not used."""
+    available = set(BUILTIN_KINDS if system.collections is None else system.collections)
+    channels = dict.fromkeys(known_kinds(folder), "none")
+    if available.issuperset(FER_KINDS):
+        channels |= dict.fromkeys(FER_KINDS, "fer")
+    if "result" in available:
+        channels["result"] = "remd"
+    return "".join(f'{kind} = "{channel}"\n' for kind, channel in channels.items())
+
+
+def _render_systems(name: str, folder: Path, route: Route) -> str:
     """Return the text of `systems.toml`, with the system `name` in the role of EMIAS.
 
     The definition of a custom system may already exist in `folder`.
@@ -127,18 +166,22 @@ def _render_systems(name: str, folder: Path) -> str:
     Raises:
         Fatal MM-SYSTEM-UNKNOWN: There is no system with this name.
     """
+    find = partial(find_system, name, folder / "systems")
+    gosuslugi = _SYSTEMS_TEMPLATE
+    if route == "federal":
+        gosuslugi = _FEDERAL_TEMPLATE.format(channels=_federal_channels(find(), folder))
     if name == EMIAS:
-        return _SYSTEMS_TEMPLATE + _EMIAS_TEMPLATE + _RATE_LIMIT
-    required = required_settings(find_system(name, folder / "systems"))
+        return gosuslugi + _EMIAS_TEMPLATE + _RATE_LIMIT
+    required = required_settings(find())
     return (
-        _SYSTEMS_TEMPLATE
+        gosuslugi
         + _CUSTOM_SYSTEM_TEMPLATE.format(name=name)
         + "".join(_CREDENTIALS[setting] for setting in required)
         + _RATE_LIMIT
     )
 
 
-def write_defaults(folder: Path, emias: str = EMIAS) -> list[Path]:
+def write_defaults(folder: Path, emias: str = EMIAS, route: Route = "exchange") -> list[Path]:
     """Create the configuration directory of a new installation, and return the files that were written.
 
     `emias` is the name of the system in the role of EMIAS. Its definition must be built in or already exist
@@ -149,9 +192,10 @@ def write_defaults(folder: Path, emias: str = EMIAS) -> list[Path]:
     """
     stages = "".join(f'{kind} = "observe"\n' for kind in BUILTIN_KINDS)
     key = base64.b64encode(secrets.token_bytes(KEY_BYTES)).decode() + "\n"
+    horizon = _FEDERAL_HORIZON if route == "federal" else _NO_HORIZON
     files = {
-        "medmost.toml": (_MAIN_TEMPLATE + stages, 0o644),
-        "systems.toml": (_render_systems(emias, folder), 0o644),
+        "medmost.toml": (_MAIN_TEMPLATE + horizon + _STAGES + stages, 0o644),
+        "systems.toml": (_render_systems(emias, folder, route), 0o644),
         "medmost.key": (key, 0o600),
     }
     existing = sorted(name for name in files if os.path.lexists(folder / name))

@@ -6,6 +6,7 @@ from collections.abc import Mapping
 
 from medmost.domain.errors import Fatal
 from medmost.domain.horizon import Horizon
+from medmost.domain.kinds import BUILTIN_KINDS
 from medmost.domain.record import BOTH
 from medmost.mapping.compiler import KindMapping, lens_of
 from medmost.mapping.formats import TIME_CANONS
@@ -20,7 +21,8 @@ def horizons_of(days: Mapping[str, int], mappings: Mapping[str, KindMapping]) ->
         Fatal: MM-CFG-VALUE if a kind cannot have a horizon.
     """
     possible = _possible_horizons(mappings)
-    configured = {kind: number for kind, number in days.items() if number}
+    absent = set(BUILTIN_KINDS) - mappings.keys()  # the clinic's system does not have them
+    configured = {kind: number for kind, number in days.items() if number and kind not in absent}
     for kind in configured.keys() - possible.keys():
         names = ", ".join(possible)
         raise Fatal(

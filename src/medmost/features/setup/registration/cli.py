@@ -34,16 +34,16 @@ def access(
     ] = False,
     json: Json = False,
 ) -> None:
-    """Set up access to both systems and list what is missing.
+    """Enter what the configured channels need, and list what is missing.
 
-    Registration covers the key, certificate request, API keys, secrets and URLs. Exit with 1 if it is
-    incomplete.
+    It creates the key, the certificate request and the application forms, and stores secrets, URLs and
+    required settings. Exit with 1 while a required value is missing.
     """
     import asyncio
 
     from medmost.config.system_files import systems_in, use_titles
     from medmost.features.setup.registration.config_editor import Installation
-    from medmost.features.setup.registration.service import apply_answers
+    from medmost.features.setup.registration.service import apply_answers, registration_status
 
     installation = Installation(config_folder(config))
     use_titles(systems_in(installation.folder))
@@ -54,10 +54,12 @@ def access(
         from medmost.features.setup.registration.registration import register as register_clients
 
         asyncio.run(register_clients(installation, values))
-        status = apply_answers(installation, {})
+        apply_answers(installation, {})
     elif not values and not json and sys.stdin.isatty():
-        status = _prompt_for_missing(installation, status)
-    _print_status(status, json)
+        _prompt_for_missing(installation, status)
+    use_titles(systems_in(installation.folder))  # an answer may have renamed the clinic's system
+    status = registration_status(installation)
+    _print_status(installation, status, json)
     raise typer.Exit(0 if status.ready else 1)
 
 
@@ -76,14 +78,21 @@ def _collect_values(answers: Path | None, assignments: list[str]) -> dict[str, s
     return values
 
 
-def _prompt_for_missing(installation: Installation, status: RegistrationStatus) -> RegistrationStatus:
+def _prompt_for_missing(installation: Installation, status: RegistrationStatus) -> None:
     """Prompt the user for each missing value. Empty input skips the value."""
+    from medmost.features.setup.registration.answers import is_answered
     from medmost.features.setup.registration.questions import BY_KEY
     from medmost.features.setup.registration.service import apply_answers
 
+    def next_key() -> str | None:
+        """Return the first open question. An answer can add steps, such as a gateway's credentials."""
+        keys = (key for step in status.steps if not step.done for key in step.questions)
+        return next((key for key in keys if key not in asked and not is_answered(installation, key)), None)
+
     err.print(localized(_("Press Enter to skip a value and set it later.")))
-    keys = [key for step in status.steps if not step.done for key in step.questions]
-    for key in keys:
+    asked: set[str] = set()
+    while key := next_key():
+        asked.add(key)
         value = _prompt(BY_KEY[key])
         if value is None:
             continue
@@ -91,7 +100,6 @@ def _prompt_for_missing(installation: Installation, status: RegistrationStatus) 
             status = apply_answers(installation, {key: value})
         except MedmostError as error:
             print_error(error)
-    return status
 
 
 def _prompt(question: Question) -> str | None:
@@ -108,8 +116,10 @@ def _prompt(question: Question) -> str | None:
             print_error(error)
 
 
-def _print_status(status: RegistrationStatus, json: bool) -> None:
+def _print_status(installation: Installation, status: RegistrationStatus, json: bool) -> None:
     import msgspec
+
+    from medmost.features.setup.registration.answers import is_answered
 
     if json:
         data: dict[str, Any] = msgspec.to_builtins(status)
@@ -120,8 +130,13 @@ def _print_status(status: RegistrationStatus, json: bool) -> None:
         print_wrapped(f"{mark} ", localized(Message.of(step)), prefix_style=color)
         if not step.done:
             print_wrapped("    ", localized(Message(step.todo_ru, step.todo_en)))
+            if keys := [key for key in step.questions if not is_answered(installation, key)]:
+                print_wrapped("    ", "--set " + ", ".join(keys))
     for message in status.warnings:
         print_localized(message, style="bold red")
     if status.ready:
         ready = _("Both systems are configured")
-        print_localized(_("{ready}. Next: medmost check").format(ready=ready))
+        message = _("{ready}. Next: medmost check")
+        if "remd" in installation.channels().values():
+            message = _("{ready}. Next: medmost dictionaries load, then medmost check")
+        print_localized(message.format(ready=ready))

@@ -2,14 +2,20 @@
 
 from __future__ import annotations
 
+import json
+import os
 import tomllib
+from collections.abc import Mapping
 from pathlib import Path
 from typing import Any, Final
 
 import tomlkit
+import yaml
 
 from medmost.config.custom_system import needs_exchange
+from medmost.config.system_files import system_names_in, systems_in
 from medmost.domain.errors import Fatal
+from medmost.domain.record import Side
 from medmost.files.access import (
     inherit_owner,
     make_directory,
@@ -18,6 +24,7 @@ from medmost.files.access import (
     reason,
     write_new,
 )
+from medmost.systems.adapter.definition.language import SystemFile
 from medmost.translation import gettext as _
 
 ACCESS_FILE: Final = "access.toml"
@@ -44,15 +51,28 @@ class Installation:
         Raises:
             Fatal: MM-CFG-SYNTAX if the file is not valid TOML.
         """
-        table = self._load_toml(file)
-        for part in section.split("."):
-            table = table.get(part, {})
-        return str(table.get(key, ""))
+        return str(self._table(file, section).get(key, ""))
+
+    def setting(self, file: str, section: str, key: str) -> str:
+        """Return a setting as the service will see it: a variable overrides the file."""
+        path = ["systems"] * (file == "systems.toml") + [*section.split("."), key]
+        variable = "MEDMOST_" + "__".join(path).upper()
+        return os.environ.get(variable) or self.value(file, section, key)
+
+    def channels(self) -> dict[str, Any]:
+        return self._table("systems.toml", "gosuslugi.channels")
 
     def needs_exchange(self) -> bool:
-        return needs_exchange(
-            self._load_toml("systems.toml").get("gosuslugi", {}).get("channels"), self.folder
-        )
+        return needs_exchange(self.channels(), self.folder)
+
+    def clinic_system(self) -> SystemFile:
+        return systems_in(self.folder)[Side.EMIAS]
+
+    def _table(self, file: str, section: str) -> dict[str, Any]:
+        table: Any = self._load_toml(file)
+        for part in section.split("."):
+            table = table.get(part) if isinstance(table, dict) else None
+        return table if isinstance(table, dict) else {}
 
     def _load_toml(self, file: str) -> dict[str, Any]:
         path = self.folder / file
@@ -63,9 +83,9 @@ class Installation:
                 "MM-CFG-SYNTAX", _("{file} is not valid TOML ({error})").format(file=file, error=error)
             ) from None
 
-    def put(self, file: str, section: str, key: str, value: str | int) -> None:
-        """Update a setting. The file is not modified if the setting already has this value."""
-        if self.value(file, section, key) == str(value):
+    def put(self, file: str, section: str, key: str, value: object) -> None:
+        """Update a setting, or remove it if `value` is None. An unchanged file is not written."""
+        if self._table(file, section).get(key) == value:
             return
         path = self.folder / file
         text = path.read_text(encoding="utf-8-sig") if path.exists() else ""
@@ -73,8 +93,34 @@ class Installation:
         table: Any = document
         for part in section.split("."):
             table = table.setdefault(part, {})
-        table[key] = value
+        if value is None:
+            del table[key]
+        elif isinstance(value, dict):
+            table[key] = tomlkit.inline_table()
+            table[key].update(value)
+        else:
+            table[key] = value
         self._write(path, document.as_string(), 0o644)
+
+    def put_definition(self, key: str, value: Mapping[str, str]) -> None:
+        """Set a top-level key in the clinic's system file, which is created if the system is built in."""
+        name = system_names_in(self.folder)[Side.EMIAS]
+        path = self.folder / "systems" / f"{name}.yaml"
+        text = path.read_text(encoding="utf-8-sig") if path.exists() else f"extends: {name}\n"
+        root = yaml.compose(text, yaml.SafeLoader)
+        if root.flow_style:
+            message = _("{file} is written as JSON: set {key} in it by hand").format(file=path.name, key=key)
+            raise Fatal("MM-CFG-FILE", message)
+        lines = text.splitlines()
+        entry = f"{key}: {json.dumps(value, ensure_ascii=False)}"
+        found = [(name_node, node) for name_node, node in root.value if name_node.value == key]
+        if found:
+            first, end = found[0][0].start_mark.line, found[0][1].end_mark
+            lines[first : end.line + (end.column > 0)] = [entry]  # a block ends at the start of the next key
+        else:
+            lines.append(entry)
+        make_directory(path.parent)
+        self._write(path, "\n".join(lines) + "\n", 0o644)
 
     def secret(self, name: str) -> str:
         """Return the contents of a secret file, or an empty string if it does not exist."""
@@ -94,6 +140,9 @@ class Installation:
         make_directory(path.parent)
         self._write(path, text, 0o644)
         return path
+
+    def remove_document(self, name: str) -> None:
+        (self.folder / "access" / name).unlink(missing_ok=True)
 
     def read_document(self, name: str) -> str:
         """Return a document written by `write_document`, or an empty string if it does not exist."""

@@ -20,6 +20,7 @@ from medmost.features.setup.registration.certificate_request import same_key
 from medmost.features.setup.registration.config_editor import ACCESS_FILE, Installation
 from medmost.features.setup.registration.forms import SCOPES, redirect_addresses
 from medmost.features.setup.registration.service import CERTIFICATE, KEY, REQUEST, store_certificate
+from medmost.features.setup.registration.steps import calls_esia
 from medmost.translation import Message
 from medmost.translation import gettext as _
 
@@ -30,12 +31,15 @@ Body = dict[str, Any]
 async def register(installation: Installation, answers: Mapping[str, str]) -> None:
     """Register with Gosuslugi and then with EMIAS. `answers` contains the login and password for each.
 
+    On the federal route, Gosuslugi only issues the certificate. A FHIR server has no registration.
+
     Raises:
         Fatal: MM-ACC-STAND if the environment is not the simulator or a required value is missing.
         Refused: MM-ACC-REFUSED, with the system's error message.
         Transient: MM-ACC-UNREACHABLE if the connection fails.
     """
-    required = ("gosuslugi.login", "gosuslugi.password", "emias.login", "emias.password")
+    sides = ["gosuslugi"] if installation.clinic_system().fhir else ["gosuslugi", "emias"]
+    required = [f"{side}.{name}" for side in sides for name in ("login", "password")]
     missing = [key for key in required if key not in answers]
     if installation.value("medmost.toml", "environment", "name") != "stand":
         raise _registration_error(
@@ -43,11 +47,12 @@ async def register(installation: Installation, answers: Mapping[str, str]) -> No
         )
     if missing:
         raise _registration_error(_("--register needs {missing}").format(missing=", ".join(missing)))
-    if not installation.read_document(REQUEST) or not installation.value(
+    lacks_mnemonic = calls_esia(installation) and not installation.value(
         "systems.toml", "gosuslugi", "client"
-    ):
+    )
+    if lacks_mnemonic or not installation.read_document(REQUEST):
         raise _registration_error(_("set the organization and the system's mnemonic first"))
-    for side in ("gosuslugi", "emias"):
+    for side in sides:
         credentials = f"{answers[f'{side}.login']}:{answers[f'{side}.password']}".encode()
         headers = {"Authorization": f"Basic {base64.b64encode(credentials).decode()}"}  # RFC 7617
         timeout = aiohttp.ClientTimeout(total=_TIMEOUT_SECONDS)
@@ -115,6 +120,8 @@ async def _register_gosuslugi(installation: Installation, api: _RegistrationClie
             "POST", f"{base}/certificates", {"request": installation.read_document(REQUEST)}
         )
         store_certificate(installation, str(issued.get("certificate")))
+    if not calls_esia(installation):
+        return
     system = {
         "name": f"medmost {mnemonic}",
         "certificate": installation.secret(CERTIFICATE),
@@ -122,7 +129,8 @@ async def _register_gosuslugi(installation: Installation, api: _RegistrationClie
         "scopes": list(SCOPES),
     }
     __, registered = await api.call("PUT", f"{base}/systems/{mnemonic}", system)
-    if not _is_registered_secret(installation.secret("gosuslugi.api-key"), registered.get("api_keys")):
+    has_key = _is_registered_secret(installation.secret("gosuslugi.api-key"), registered.get("api_keys"))
+    if installation.needs_exchange() and not has_key:
         __, created = await api.call("POST", f"{base}/systems/{mnemonic}/api-keys", {})
         installation.put_secret("gosuslugi.api-key", str(created["api_key"]))
 
@@ -130,7 +138,8 @@ async def _register_gosuslugi(installation: Installation, api: _RegistrationClie
 async def _register_emias(installation: Installation, api: _RegistrationClient) -> None:
     client = installation.value("systems.toml", "emias", "client_id")
     if not client:
-        client = installation.value("systems.toml", "gosuslugi", "client").lower().replace("_", "-")
+        mnemonic = installation.value("systems.toml", "gosuslugi", "client") or "medmost"
+        client = mnemonic.lower().replace("_", "-")
         installation.put("systems.toml", "emias", "client_id", client)
     path = f"/api/integration/v1/points/{client}"
     body = {"name": f"medmost {client}", "organization": _organization(installation)}

@@ -14,6 +14,7 @@ import msgspec
 
 from medmost.config.validation import is_loopback
 from medmost.domain.errors import Fatal
+from medmost.features.setup.registration.answers import store_answers
 from medmost.features.setup.registration.certificate_request import (
     certificate_request,
     ecdsa_key,
@@ -31,18 +32,6 @@ from medmost.translation import gettext as _
 KEY = "gosuslugi.key.pem"
 CERTIFICATE = "gosuslugi.cert.pem"
 REQUEST = "gosuslugi.request.pem"
-_SECRETS: Final = {
-    "gosuslugi.api_key": "gosuslugi.api-key",
-    "emias.client_secret": "emias.client-secret",
-    "emias.api_key": "emias.api-key",
-}
-_SETTINGS: Final = (
-    "gosuslugi.base_url",
-    "gosuslugi.client",
-    "gosuslugi.signer",
-    "emias.base_url",
-    "emias.client_id",
-)
 _ORGANIZATION: Final = ("name", "ogrn", "inn")
 
 
@@ -71,27 +60,12 @@ def apply_answers(installation: Installation, answers: Mapping[str, str]) -> Reg
     These are the signing key, the certificate request, the webhook secrets and the information sheets.
 
     Raises:
-        Fatal: MM-ACC-CERTIFICATE if the certificate belongs to a different key or organization, or MM-ACC-KEY
-            if the key or certificate request cannot be created.
+        Fatal: MM-ACC-CERTIFICATE if the certificate belongs to a different key or organization, MM-ACC-KEY if
+            the key or certificate request cannot be created, or MM-ACC-ANSWER if a value does not apply.
     """
-    for field in _ORGANIZATION:
-        if value := answers.get(f"organization.{field}"):
-            installation.put(ACCESS_FILE, "organization", field, value)
-    for key in _SETTINGS:
-        if value := answers.get(key):
-            section, __, name = key.partition(".")
-            installation.put("systems.toml", section, name, value)
-    if value := answers.get("console.public_url"):
-        installation.put("medmost.toml", "console", "public_url", value)
-    if value := answers.get("legal.operator"):
-        installation.put("medmost.toml", "legal", "operator", value)
-    if value := answers.get("console.port"):
-        installation.put("medmost.toml", "console", "port", int(value))
-    for key, file in _SECRETS.items():
-        if value := answers.get(key):
-            installation.put_secret(file, value)
+    store_answers(installation, answers)
     _set_environment(installation, answers)
-    for side in ("gosuslugi", "emias"):
+    for side in ("gosuslugi", "emias") if installation.needs_exchange() else ("emias",):
         if not installation.secret(f"{side}.webhook"):
             installation.put_secret(f"{side}.webhook", new_webhook_secret())
     _ensure_key_and_request(installation, signer_is_explicit="gosuslugi.signer" in answers)
@@ -142,6 +116,11 @@ def _ensure_key_and_request(installation: Installation, *, signer_is_explicit: b
     """Create the key and certificate request if the organization is known. Never replace an existing key."""
     organization = {field: installation.value(ACCESS_FILE, "organization", field) for field in _ORGANIZATION}
     signer = installation.value("systems.toml", "gosuslugi", "signer") or "openssl-gost"
+    if signer == "command" and not installation.secret(KEY):
+        if installation.value("systems.toml", "gosuslugi", "key") == f"file:secrets/{KEY}":
+            installation.put("systems.toml", "gosuslugi", "key", None)  # a missing file prevents the start
+    elif not installation.value("systems.toml", "gosuslugi", "key") and signer_is_explicit:
+        installation.put("systems.toml", "gosuslugi", "key", f"file:secrets/{KEY}")
     if signer == "command" or not all(organization.values()):
         return
     if not installation.secret(KEY):

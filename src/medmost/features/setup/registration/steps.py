@@ -2,30 +2,32 @@
 
 from __future__ import annotations
 
-import os
 from typing import Final
-from urllib.parse import urlsplit
 
 import msgspec
 
 from medmost.config.custom_system import required_settings
 from medmost.config.settings import CitizenOpenIdSettings
-from medmost.config.system_files import systems_in
-from medmost.domain.record import Side
-from medmost.features.setup.registration.config_editor import ACCESS_FILE, Installation
+from medmost.features.setup.registration.answers import current, is_answered
+from medmost.features.setup.registration.config_editor import Installation
 from medmost.i18n.system_titles import apply_system_titles
+from medmost.systems.adapter.definition.load import shipped
 from medmost.translation import Message, pgettext
 from medmost.translation import gettext as _
 
 UNKNOWN_URL: Final = "<console.public_url>"
 """The placeholder for the console's address. Only the simulator can reach the listening address."""
+_PUBLIC_ADDRESS_TODO: Final = _(
+    "enter the console's public address before you send the forms in access/: "
+    "medmost access --set console.public_url=https://HOST"
+)
 
 
 class AccessStep(msgspec.Struct, frozen=True, kw_only=True):
     """One step of the registration.
 
     `todo_ru` and `todo_en` explain how to complete it, and `asks` lists the keys of the values that it needs.
-    If `required` is true, medmost cannot connect to the systems without it.
+    If `required` is true, the configured channels do not work without it.
     """
 
     code: str
@@ -39,33 +41,49 @@ class AccessStep(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def console_url(installation: Installation) -> str:
-    """Return the base URL that both systems send their webhooks to, or `UNKNOWN_URL`."""
-    public, host, port = (_setting(installation, "console", key) for key in ("public_url", "host", "port"))
-    if not public and _setting(installation, "environment", "name") != "stand":
+    """Return the base URL at which other systems call medmost, or `UNKNOWN_URL`."""
+    public, host, port = (
+        installation.setting("medmost.toml", "console", key) for key in ("public_url", "host", "port")
+    )
+    if not public and not _is_simulator(installation):
         return UNKNOWN_URL
     return (public or f"http://{host or '127.0.0.1'}:{port or 8800}").rstrip("/")
 
 
+def _is_simulator(installation: Installation) -> bool:
+    return installation.setting("medmost.toml", "environment", "name") == "stand"
+
+
 def gateway_issuer(installation: Installation) -> str:
     """Return the issuer of the gateway through which citizens sign in, or an empty string."""
-    return _setting(installation, "citizen_openid", "issuer")
+    return current(installation, "citizen_openid.issuer")
 
 
-def _setting(installation: Installation, section: str, key: str) -> str:
-    """Return a setting of medmost.toml. A variable overrides the file."""
-    variable = f"MEDMOST_{section}__{key}".upper()
-    return os.environ.get(variable) or installation.value("medmost.toml", section, key)
+def uses(installation: Installation, channel: str) -> bool:
+    return channel in installation.channels().values()
 
 
 def steps(installation: Installation) -> list[AccessStep]:
-    """Return all steps in the recommended order."""
+    """Return the steps that the configured channels need, in the recommended order."""
     return [
         *_signature_steps(installation),
         *_gosuslugi_steps(installation),
+        *_remd_steps(installation),
+        *_fer_steps(installation),
         *_gateway_steps(installation),
         *_emias_steps(installation),
-        _webhook_step(installation),
-        _controller_step(installation),
+        _webhook_step(installation) if installation.needs_exchange() else _public_address_step(installation),
+        *_database_steps(installation),
+        *_legal_steps(installation),
+        _optional(
+            _values_step(
+                installation,
+                "SUPPORT",
+                _("The support contact"),
+                _("enter it, or pages and notifications name no contact"),
+                "contacts.support",
+            )
+        ),
     ]
 
 
@@ -75,9 +93,6 @@ def has_external_signer(installation: Installation) -> bool:
 
 
 def _signature_steps(installation: Installation) -> list[AccessStep]:
-    organization = [
-        installation.value(ACCESS_FILE, "organization", field) for field in ("name", "ogrn", "inn")
-    ]
     external_signer = has_external_signer(installation)
     has_key = external_signer or bool(installation.secret("gosuslugi.key.pem"))
     has_request = external_signer or bool(installation.read_document("gosuslugi.request.pem"))
@@ -96,9 +111,9 @@ def _signature_steps(installation: Installation) -> list[AccessStep]:
             "developer portal); then: medmost access --set gosuslugi.certificate=file:PATH"
         )
     return [
-        _step(
+        _values_step(
+            installation,
             "ORGANIZATION",
-            all(organization),
             _("The organization: name, OGRN, INN"),
             _("enter the organization's details"),
             "organization.name",
@@ -112,9 +127,10 @@ def _signature_steps(installation: Installation) -> list[AccessStep]:
             _("the key is created automatically after you enter the organization's details"),
         ),
         _step("REQUEST", has_request, request_title, _("the request is created together with the key")),
-        _step(
+        *_signer_steps(installation),
+        _values_step(
+            installation,
             "CERTIFICATE",
-            bool(installation.secret("gosuslugi.cert.pem")),
             _("The organization's signing certificate"),
             certificate_todo,
             "gosuslugi.certificate",
@@ -122,99 +138,217 @@ def _signature_steps(installation: Installation) -> list[AccessStep]:
     ]
 
 
+def _signer_steps(installation: Installation) -> list[AccessStep]:
+    if not has_external_signer(installation):
+        return []
+    todo = _("enter the command line of your signing software")
+    result = [_values_step(installation, "SIGNER", _("The signing command"), todo, "gosuslugi.command")]
+    if signs_in_at_esia(installation):
+        title = _("The signing command for citizens' sign-in")
+        result.append(
+            _optional(_values_step(installation, "RAW-SIGNER", title, todo, "gosuslugi.raw_command"))
+        )
+    return result
+
+
 def _gosuslugi_steps(installation: Installation) -> list[AccessStep]:
-    address = installation.value("systems.toml", "gosuslugi", "base_url")
-    mnemonic = installation.value("systems.toml", "gosuslugi", "client")
-    steps = [
-        _step(
+    system = _values_step(
+        installation,
+        "GOSUSLUGI-SYSTEM",
+        _("The information system at Gosuslugi"),
+        _(
+            "register the system in the Gosuslugi developer portal: "
+            "access/gosuslugi.txt lists the values to enter"
+        ),
+        "gosuslugi.client",
+    )
+    if not installation.needs_exchange():
+        portal = _values_step(
+            installation,
             "GOSUSLUGI-ADDRESS",
-            _is_real_address(address),
+            _("The address of the citizens' portal"),
+            _("enter the address that citizens return to, normally https://www.gosuslugi.ru"),
+            "gosuslugi.base_url",
+        )
+        return [portal, system] if calls_esia(installation) else [portal]
+    return [
+        _values_step(
+            installation,
+            "GOSUSLUGI-ADDRESS",
             pgettext("access", "Gosuslugi's address"),
             _("see your agreement with the Gosuslugi operator"),
             "gosuslugi.base_url",
         ),
-        _step(
-            "GOSUSLUGI-SYSTEM",
-            bool(mnemonic),
-            _("The information system at Gosuslugi"),
-            _(
-                "register the system in the Gosuslugi developer portal: "
-                "access/gosuslugi.txt lists the values to enter"
-            ),
-            "gosuslugi.client",
-        ),
-        _step(
+        system,
+        _values_step(
+            installation,
             "GOSUSLUGI-KEY",
-            bool(installation.secret("gosuslugi.api-key")) or not installation.needs_exchange(),
             _("Gosuslugi's API key"),
-            _("create an API key in the developer portal; it is displayed only once"),
+            _(
+                "create an API key in the developer portal; it is displayed only once. If you cannot get "
+                "one, use REMD and FER: run medmost init --route federal in a new directory, or give every "
+                "data type a channel under gosuslugi.channels"
+            ),
             "gosuslugi.api_key",
         ),
+        _rate_step(installation, "gosuslugi", _("The rate limit of Gosuslugi")),
     ]
-    return steps if calls_esia(installation) else steps[:1]
+
+
+def signs_in_at_esia(installation: Installation) -> bool:
+    """Return whether citizens sign in at ESIA directly. On the federal route, that must be configured."""
+    is_configured = any(
+        installation.setting("systems.toml", "gosuslugi", key) for key in ("client", "esia_url")
+    )
+    return not gateway_issuer(installation) and (installation.needs_exchange() or is_configured)
 
 
 def calls_esia(installation: Installation) -> bool:
     """Return whether medmost itself must be registered with ESIA, for sign-ins or for its own tokens."""
-    return installation.needs_exchange() or not gateway_issuer(installation)
+    return installation.needs_exchange() or signs_in_at_esia(installation)
+
+
+def _callers(installation: Installation, service: str) -> list[str]:
+    """Return the key of a service's networks. The simulator calls from localhost, which is the default."""
+    return [] if _is_simulator(installation) else [f"gosuslugi.{service}.allow"]
+
+
+def _remd_steps(installation: Installation) -> list[AccessStep]:
+    if not uses(installation, "remd"):
+        return []
+    connection = _values_step(
+        installation,
+        "REMD",
+        _("The connection to REMD"),
+        _("send access/remd.txt to the operator of EGISZ, and enter the values that you receive"),
+        *(f"gosuslugi.remd.{name}" for name in ("url", "client_entity_id", "reply_to")),
+        *_callers(installation, "remd"),
+    )
+    certificate = _values_step(
+        installation,
+        "REMD-CERTIFICATE",
+        _("The certificate of the IPS gateway"),
+        _("ask the operator of EGISZ for it; without it, REMD's calls are checked only by their network"),
+        "gosuslugi.remd.trusted",
+    )
+    defaults = _values_step(
+        installation,
+        "REMD-DEFAULTS",
+        _("The values that documents assume: a first visit, an outpatient clinic and payment by OMS"),
+        _("confirm them, or correct them in documents/assumed.xml; documents that contain them wait"),
+        "gosuslugi.remd.defaults_confirmed",
+    )
+    creates_documents = installation.setting("systems.toml", "gosuslugi.remd", "documents") != "emias"
+    return [
+        connection,
+        *[_optional(certificate)] * (not _is_simulator(installation)),
+        *[_optional(defaults)] * creates_documents,
+    ]
+
+
+def _books_through_fer(installation: Installation) -> bool:
+    return installation.channels().get("visit") == "fer"
+
+
+def _fer_steps(installation: Installation) -> list[AccessStep]:
+    if not uses(installation, "fer"):
+        return []
+    hub = ["gosuslugi.fer.hub_url", "gosuslugi.fer.system"] if _books_through_fer(installation) else []
+    title = _("The connection to FER")
+    todo = _("send access/fer.txt to the operator of FER, and enter the values that you receive")
+    return [_values_step(installation, "FER", title, todo, *hub, *_callers(installation, "fer"))]
 
 
 def _gateway_steps(installation: Installation) -> list[AccessStep]:
     if not gateway_issuer(installation):
-        return []
-    client, secret = (_setting(installation, "citizen_openid", key) for key in ("client_id", "client_secret"))
-    scheme, __, name = secret.partition(":")
-    has_secret = (installation.folder / name).is_file() if scheme == "file" else bool(secret)
-    return [
-        _step(
-            "GATEWAY",
-            bool(client) and has_secret,
-            _("The client at the ESIA gateway"),
-            _(
-                "register medmost at the gateway with the values in access/gateway.txt; then set client_id "
-                "and client_secret under citizen_openid in medmost.toml"
-            ),
-        )
-    ]
+        if calls_esia(installation):
+            return []
+        title = _("Citizens' sign-in through an ESIA gateway")
+        if is_answered(installation, "citizen_openid.issuer"):
+            title = _("No ESIA gateway: citizens give their consent on paper")
+        todo = _("send access/gateway.txt to the gateway's vendor; paper consents work without a gateway")
+        return [_optional(_values_step(installation, "GATEWAY", title, todo, "citizen_openid.issuer"))]
+    client, secret, parameters, esia_only, proof = (
+        f"citizen_openid.{name}"
+        for name in ("client_id", "client_secret", "parameters", "esia_only", "proof")
+    )
+    is_broker = current(installation, esia_only) == "False" or is_answered(installation, proof)
+    evidence = proof if is_broker and not is_answered(installation, esia_only) else esia_only
+    step = _values_step(
+        installation,
+        "GATEWAY",
+        _("The client at the ESIA gateway"),
+        _("send access/gateway.txt to the gateway's vendor, and enter the values that you receive"),
+        client,
+        secret,
+        evidence,
+    )
+    return [msgspec.structs.replace(step, questions=(client, secret, parameters, evidence))]
 
 
 def gateway_scopes(installation: Installation) -> str:
-    return _setting(installation, "citizen_openid", "scopes") or CitizenOpenIdSettings().scopes
+    return installation.setting("medmost.toml", "citizen_openid", "scopes") or CitizenOpenIdSettings().scopes
 
 
 def _emias_steps(installation: Installation) -> list[AccessStep]:
-    address = installation.value("systems.toml", "emias", "base_url")
-    client = installation.value("systems.toml", "emias", "client_id")
-    needed = required_settings(systems_in(installation.folder)[Side.EMIAS])
-    steps = [
-        _step(
+    system = installation.clinic_system()
+    needed = [f"emias.{name}" for name in required_settings(system)]
+    result = [
+        _values_step(
+            installation,
             "EMIAS-ADDRESS",
-            _is_real_address(address),
             pgettext("access", "EMIAS' address"),
             _("see your agreement with the EMIAS operator"),
             "emias.base_url",
-        ),
-        _step(
+        )
+    ]
+    if system.fhir is not None:
+        result += _fhir_steps(installation)
+    if credentials := [key for key in ("emias.client_id", "emias.client_secret") if key in needed]:
+        step = _values_step(
+            installation,
             "EMIAS-POINT",
-            bool(client and installation.secret("emias.client-secret")),
             _("EMIAS' integration point"),
             _("request an integration point from the EMIAS operator: access/emias.txt has the details"),
-            "emias.client_id",
-            "emias.client_secret",
-        ),
-        _step(
-            "EMIAS-KEY",
-            bool(installation.secret("emias.api-key")),
-            _("EMIAS' API key"),
-            _("the API key comes with the integration point"),
-            "emias.api_key",
-        ),
-    ]
-    return [
-        step
-        for step in steps
-        if step.code == "EMIAS-ADDRESS" or any(key.partition(".")[2] in needed for key in step.questions)
-    ]
+            *credentials,
+        )
+        endpoint = ["emias.token_url"] * (system.fhir is not None and system.login.by == "client credentials")
+        result.append(msgspec.structs.replace(step, questions=(*endpoint, *credentials)))
+    if "emias.api_key" in needed:
+        todo = _("the API key comes with the integration point")
+        result.append(_values_step(installation, "EMIAS-KEY", _("EMIAS' API key"), todo, "emias.api_key"))
+    return [*result, _rate_step(installation, "emias", _("The rate limit of EMIAS"))]
+
+
+def _fhir_steps(installation: Installation) -> list[AccessStep]:
+    """Return the steps for what the built-in definition of a FHIR server cannot know."""
+    system = installation.clinic_system()
+    title = _step(
+        "EMIAS-TITLE",
+        system.title != shipped("fhir-r4").title,
+        _("The name of the clinic's system"),
+        _("enter the name that citizens will read in the consent"),
+        "emias.title",
+    )
+    login = _step(
+        "EMIAS-AUTHENTICATION",
+        system.login.by != "none" or is_answered(installation, "emias.authentication"),
+        _("Authentication at the FHIR server"),
+        _("ask the server's administrator; until then, medmost sends no credentials"),
+        "emias.authentication",
+    )
+    return [_optional(title) if installation.needs_exchange() else title, _optional(login)]
+
+
+def _rate_step(installation: Installation, side: str, title: Message) -> AccessStep:
+    todo = _("ask the system's operator; until then, medmost sends up to 60,000 requests per minute")
+    return _optional(_values_step(installation, f"{side.upper()}-RATE", title, todo, f"{side}.per_minute"))
+
+
+def _public_address_step(installation: Installation) -> AccessStep:
+    url = console_url(installation)
+    title = _("The public address: {address}").format(address=url)
+    return _step("PUBLIC-ADDRESS", url != UNKNOWN_URL, title, _PUBLIC_ADDRESS_TODO, "console.public_url")
 
 
 def _webhook_step(installation: Installation) -> AccessStep:
@@ -223,29 +357,59 @@ def _webhook_step(installation: Installation) -> AccessStep:
     title = _("Webhooks: {address}gosuslugi and {address}emias").format(address=f"{url}/hooks/")
     if url != UNKNOWN_URL:
         return _step("WEBHOOKS", all(secrets), title, _("webhook secrets are generated automatically"))
-    todo = _(
-        "enter the console's public address before you send the forms in access/: "
-        "medmost access --set console.public_url=https://HOST"
-    )
-    step = _step("WEBHOOKS", False, title, todo, "console.public_url")
+    step = _step("WEBHOOKS", False, title, _PUBLIC_ADDRESS_TODO, "console.public_url")
     return msgspec.structs.replace(step, required=not all(secrets))  # polling works without the address
 
 
-def _controller_step(installation: Installation) -> AccessStep:
-    step = _step(
-        "OPERATOR",
-        bool(installation.value("medmost.toml", "legal", "operator")),
-        _("The data controller that citizens give consent to"),
-        _("enter the data controller's name and address, or citizens cannot link a policy"),
-        "legal.operator",
-    )
+def _database_steps(installation: Installation) -> list[AccessStep]:
+    todo = _("choose it before any other command; the default is SQLite, which allows one process")
+    result = [_values_step(installation, "DATABASE", pgettext("access", "The database"), todo, "state.url")]
+    if current(installation, "state.url").startswith("postgresql:"):
+        title, todo = _("The database's password"), _("enter it, unless PostgreSQL does not ask for one")
+        result.append(_values_step(installation, "DATABASE-PASSWORD", title, todo, "state.password"))
+    return [_optional(step) for step in result]
+
+
+def _legal_steps(installation: Installation) -> list[AccessStep]:
+    basis_todo = _("enter the law or the agreement; the consent quotes it")
+    result = [
+        _values_step(
+            installation,
+            "OPERATOR",
+            _("The data controller that citizens give consent to"),
+            _("enter the data controller's name and address, or citizens cannot link a policy"),
+            "legal.operator",
+        ),
+        _values_step(
+            installation, "POLICY-BASIS", _("The legal basis for policies"), basis_todo, "legal.policy_basis"
+        ),
+    ]
+    if installation.needs_exchange():
+        result = [_optional(step) for step in result]
+    if _books_through_fer(installation):
+        title = _("The legal basis for bookings")
+        result.append(_values_step(installation, "BOOKING-BASIS", title, basis_todo, "legal.booking_basis"))
+    if uses(installation, "remd") or uses(installation, "fer"):
+        title = _("The recipients that the paper consent form names")
+        todo = _("read the clinic's form; a paper consent sends no result unless the form names REMD")
+        result.append(_values_step(installation, "PAPER-RECIPIENTS", title, todo, "legal.paper_recipients"))
+    if installation.channels().get("result") != "none":
+        title = _("The results that only a doctor may communicate")
+        todo = _("enter their codes; without them, only HIV tests and labeled results are withheld")
+        step = _values_step(installation, "IN-PERSON", title, todo, "legal.in_person_services")
+        result.append(_optional(step))
+    return result
+
+
+def _optional(step: AccessStep) -> AccessStep:
     return msgspec.structs.replace(step, required=False)
 
 
-def _is_real_address(address: str) -> bool:
-    """Return False for an empty address or a placeholder written by `medmost init` (RFC 2606)."""
-    host = urlsplit(address).hostname or ""
-    return bool(host) and not host.endswith(".invalid")
+def _values_step(
+    installation: Installation, code: str, title: Message, todo: Message, *keys: str
+) -> AccessStep:
+    """Return a step that is done when each of its questions has an answer."""
+    return _step(code, all(is_answered(installation, key) for key in keys), title, todo, *keys)
 
 
 def _step(code: str, done: bool, title: Message, todo: Message, *questions: str) -> AccessStep:

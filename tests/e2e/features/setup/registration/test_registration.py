@@ -43,7 +43,7 @@ async def run_access(systems: Systems, *arguments: str, code: int) -> dict[str, 
 
 
 def missing_steps(report: dict[str, Any]) -> list[str]:
-    return [step["code"] for step in report["steps"] if not step["done"]]
+    return [step["code"] for step in report["steps"] if step["required"] and not step["done"]]
 
 
 async def test_new_installation_passes_check_after_registration(systems: Systems) -> None:
@@ -126,7 +126,8 @@ async def test_registration_is_resumable_and_idempotent(registration: Registrati
     for lost in ("gosuslugi.cert.pem", "gosuslugi.api-key", "emias.client-secret", "emias.api-key"):
         # Simulate a registration that was interrupted before it saved these secrets.
         (registration.installation.folder / "secrets" / lost).unlink()
-    pending = [step.code for step in registration_status(registration.installation).steps if not step.done]
+    steps = registration_status(registration.installation).steps
+    pending = [step.code for step in steps if step.required and not step.done]
     assert pending == ["CERTIFICATE", "GOSUSLUGI-KEY", "EMIAS-POINT", "EMIAS-KEY"]
     assert (await registration.register()).ready
     assert registration.secrets()["gosuslugi.key.pem"] == before["gosuslugi.key.pem"]
@@ -197,10 +198,16 @@ async def test_access_prompts_for_missing_values(tmp_path: Path) -> None:
     assert pending == [
         "CERTIFICATE",
         "GOSUSLUGI-KEY",
+        "GOSUSLUGI-RATE",
         "EMIAS-ADDRESS",
         "EMIAS-POINT",
         "EMIAS-KEY",
+        "EMIAS-RATE",
+        "DATABASE",
         "OPERATOR",
+        "POLICY-BASIS",
+        "IN-PERSON",
+        "SUPPORT",
     ]
 
 

@@ -170,6 +170,7 @@ def test_gateway_replaces_the_registration_with_esia(new_installation: Installat
     assert "/link/esia" in new_installation.read_document("gateway.txt")
     assert "/link/esia" not in new_installation.read_document("gosuslugi.txt")
     new_installation.put_secret("gateway", "secret")
+    new_installation.put("medmost.toml", "citizen_openid", "esia_only", True)
     for kind in BUILTIN_KINDS:
         new_installation.put("systems.toml", "gosuslugi.channels", kind, "none")
     assert {"GATEWAY", "GOSUSLUGI-SYSTEM", "GOSUSLUGI-KEY"}.isdisjoint(missing())

@@ -16,7 +16,7 @@ from simulation.database import memory_directory
 from simulation.faults import CARD_EVENTS, IDENTITY_EVENTS, RESTORE_EVENTS
 from simulation.runner import RunResult, random_plan, run_plan, silent_plan
 
-REGRESSIONS = (5, 11, 13, 1013)
+REGRESSIONS = (5, 11, 13, 1013, 1009, 1004)
 """Seeds that revealed bugs:
 
 - Waits were prolonged when the local clock moved backward.
@@ -24,6 +24,8 @@ REGRESSIONS = (5, 11, 13, 1013)
 - A write stayed unconfirmed while its source was unreadable.
 - After an error with status 200, a user's edit was mistaken for medmost's own write.
 - A field was renamed before medmost created the record.
+- The moved visit of a patient without a link kept its first key.
+- The oracle took another visit's time for this one's.
 """
 CORRECTION_SEEDS = (3, 4, 5)
 QUICK_READ_PLANS = {

@@ -15,11 +15,13 @@ from medmost.domain.record import BOTH, POLICY, Pair, Side
 from medmost.domain.states import Hold, Presence
 from medmost.store import settings
 from medmost.store.controls import mapping_versions
+from medmost.store.history import incidents
 from medmost.store.records import cursors, pending_reads
 from medmost.store.records.pairs import PairRow
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 
 CATCH_UP_SECONDS = 60.0  # after this time, an unreachable clinic no longer delays the rejection of a booking
+MAX_CATCH_UP_SECONDS = 1800.0  # nor does a slow one after this time
 
 
 class FirstPolls:
@@ -49,7 +51,10 @@ class FirstPolls:
         """Return whether this process has just started, and has read a booking but not the clinic's list."""
         started_at = self._work.context.started_at
         found_at = row.observed_at.get(Side.GOSUSLUGI.value, 0.0)
-        return finished_at < started_at <= found_at <= self._work.now < started_at + CATCH_UP_SECONDS
+        if not finished_at < started_at <= found_at <= self._work.now:
+            return False
+        is_down = Side.EMIAS.value in incidents.unavailable_systems(self._work.tx)
+        return self._work.now < started_at + (CATCH_UP_SECONDS if is_down else MAX_CATCH_UP_SECONDS)
 
     def _may_find_source(self, row: PairRow, finished_at: float) -> bool:
         """Return whether EMIAS has not been read to the end since an orphaned copy was found."""

@@ -1,19 +1,29 @@
 """After a shutdown, a booking without a link is rejected only once the clinic's new visits have been read."""
 
+from functools import partial
+
 import pytest
 
 from medmost.domain.appointments.table import UnlinkedBookings
 from medmost.domain.record import Side
-from medmost.sync.outbound.first_polls import CATCH_UP_SECONDS
+from medmost.store.history import incidents
+from medmost.sync.outbound.first_polls import CATCH_UP_SECONDS, MAX_CATCH_UP_SECONDS
 from support.memory.app import ManualClock, memory_env
 from support.memory.clinic import FIRST
 from support.memory.patients import ANNA, register_patients, visit, visits
 
 
 @pytest.mark.parametrize(
-    ("clinic", "status"), [("has it", "booked"), ("lacks it", "rejected"), ("down", "rejected")]
+    ("clinic", "seconds", "status"),
+    [
+        ("has it", CATCH_UP_SECONDS / 2, "booked"),
+        ("lacks it", CATCH_UP_SECONDS / 2, "rejected"),
+        ("down", CATCH_UP_SECONDS, "rejected"),
+        ("slow", 2 * CATCH_UP_SECONDS, "booked"),
+        ("slow", MAX_CATCH_UP_SECONDS, "rejected"),
+    ],
 )
-async def test_booking_made_during_a_shutdown_waits_for_the_clinics_list(tmp_path, clinic, status):
+async def test_booking_made_during_a_shutdown_waits_for_the_clinics_list(tmp_path, clinic, seconds, status):
     clock = ManualClock()
     async with memory_env(tmp_path, clock=clock) as env:
         await env.synchronize()
@@ -28,9 +38,12 @@ async def test_booking_made_during_a_shutdown_waits_for_the_clinics_list(tmp_pat
         await restarted.engine.pollers[Side.GOSUSLUGI].poll_once("visit")
         await deliverer.run_until_idle(0.0)
         assert visits(restarted, Side.GOSUSLUGI) == [(FIRST, 9, "booked")]
-        if clinic != "down":
+        if clinic == "down":
+            outage = {"event": "unreachable", "system": "emias", "kind": "", "code": "MM-SYS-DOWN"}
+            await restarted.database.write(partial(incidents.record_event, at=clock.at, **outage))
+        elif clinic != "slow":
             await restarted.engine.pollers[Side.EMIAS].poll_once("visit")
-        clock.at += CATCH_UP_SECONDS / (1 if clinic == "down" else 2)
+        clock.at += seconds
         await deliverer.run_until_idle(0.0)
         assert visits(restarted, Side.GOSUSLUGI) == [(FIRST, 9, status)]
 
@@ -66,3 +79,17 @@ async def test_linked_citizens_booking_does_not_wait(tmp_path):
         await restarted.engine.pollers[Side.GOSUSLUGI].poll_once("visit")
         await restarted.engine.deliverers[Side.EMIAS].run_until_idle(0.0)
     assert visits(env, Side.EMIAS) == [(ANNA, 9, "booked")]
+
+
+@pytest.mark.parametrize("moved", list(Side))
+async def test_moved_visit_without_a_link_is_matched_by_its_current_time(tmp_path, moved):
+    async with memory_env(tmp_path, unlinked_bookings=UnlinkedBookings.DECLINE) as env:
+        await env.synchronize()
+        system = env.systems[moved]
+        system.put("visit", visit(moved, FIRST, 9))
+        await env.engine.poll_once()
+        system.edit("visit", system.refs("visit")[0], **visit(moved, FIRST, 11))
+        await env.engine.poll_once()
+        env.systems[moved.other].put("visit", visit(moved.other, FIRST, 11))
+        await env.synchronize()
+        assert visits(env, Side.GOSUSLUGI) == [(FIRST, 11, "booked")]

@@ -126,6 +126,9 @@ class Slots:
         self, appointment: Doc, owner: str, fetched: dict[str, Doc], until: float, *, is_move: bool
     ) -> Doc | None:
         """Reserve and return the appointment's Slot, or return None if it needs none."""
+        if is_move and await self._is_joint(appointment, until):
+            reason = _("The visit also needs the time of another doctor or a device").ru
+            raise rejection_error(self._side, RemoteError("joint-visit", reason))
         schedules = await self._schedules(appointment, fetched, until)
         if not self._expects_slots and await self._uses_slots(appointment, schedules, until) is False:
             return None
@@ -153,6 +156,15 @@ class Slots:
                 return slot
             fetched.clear()  # staff may be editing the schedule
         raise retry_later_error(self._side, None)
+
+    async def _is_joint(self, appointment: Doc, until: float) -> bool:
+        """Return whether a visit has Slots in several Schedules. A move reserves only one Slot."""
+        ids = sorted({target.id for target in self._targets(appointment.get("slot"), "Slot")})
+        if len(ids) < 2:
+            return False
+        slots = [(await self._client.read("Slot", id_, until))[0] or {} for id_ in ids]
+        schedules = self._targets([slot.get("schedule") for slot in slots], "Schedule")
+        return len({target.id for target in schedules}) > 1
 
     def _has_ended(self, appointment: Doc) -> bool:
         """Return whether a visit is history, as in a migration. Clinics purge their past Slots."""

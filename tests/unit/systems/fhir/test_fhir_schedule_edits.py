@@ -5,6 +5,8 @@ from __future__ import annotations
 from datetime import UTC, datetime
 from pathlib import Path
 
+from contextlib import nullcontext
+
 import pytest
 
 from medmost.domain.errors import Refused, Transient
@@ -125,6 +127,21 @@ async def test_visit_keeps_the_time_of_its_removed_slot(participants: list[dict]
         await clinic.update("visit", created.ref, **place(1, "09:00"))
     clinic.put(earlier | {"status": "cancelled"})
     await clinic.update("visit", created.ref, **place(1, "09:00"))
+
+
+@pytest.mark.parametrize(("second", "is_moved"), [((2, "09:00"), False), ((1, "09:15"), True)])
+async def test_visit_that_also_needs_another_schedule_is_not_moved(second: tuple, is_moved: bool) -> None:
+    *slots, joint = visit(DOCTOR)
+    other = slot_of(*second, "busy")
+    joint["slot"].append(ref(f"Slot/{other['id']}"))
+    clinic = FhirClinic(*offices(), *slots, other, joint, slot_of(1, "11:00"))
+    with (
+        nullcontext() if is_moved else pytest.raises(Refused, check=lambda error: error.said == "joint-visit")
+    ):
+        await clinic.update("visit", "a", **place(1, "11:00"))
+    assert bool(clinic.server.written) == is_moved
+    await clinic.update("visit", "a", status="cancelled")
+    assert {slot["status"] for slot in clinic.server.records["Slot"].values()} == {"free"}
 
 
 async def test_earlier_booking_moves_within_the_new_schedule() -> None:

@@ -96,6 +96,19 @@ async def test_service_that_cannot_be_read_closes_and_holds_nothing(status: int)
     assert server.records["Slot"]["s1-0900"]["status"] == "busy"
 
 
+async def test_closed_service_stays_closed_while_it_cannot_be_read() -> None:
+    clinic = FhirClinic(
+        *offices(), SERVICE | {"active": False}, schedule(1, *IN_PERSON, "HealthcareService/x")
+    )
+    server = clinic.server
+    clinic.put(slot_of(1, "09:00"))
+    assert (await clinic.fields("schedule", "s1"))["self_booking"] is False
+    server.before = lambda request: server.reject(500, "no") if "HealthcareService" in request.url else None
+    assert (await clinic.fields("schedule", "s1"))["self_booking"] is False
+    with pytest.raises(Refused):
+        await clinic.create("visit", BOOKING | place(1, "09:00"))
+
+
 async def test_existing_visit_stays_and_can_be_canceled(tmp_path) -> None:
     clinic = FhirClinic(*offices(), *visit(participant("Practitioner/d1")))
     async with clinic.synchronized(tmp_path, stated_times=TIMES) as app:

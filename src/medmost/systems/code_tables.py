@@ -12,6 +12,12 @@ from medmost.translation import gettext as _
 from medmost.translation import verbatim
 
 
+def own_table(directory: Path | None, name: str) -> Path | None:
+    """Return an installation's own version of a table. Windows programs save names in any case."""
+    files = sorted(directory.glob("*"), reverse=True) if directory is not None else ()
+    return next((file for file in files if file.name.lower() == name and file.is_file()), None)
+
+
 def read_codes(
     name: str,
     columns: Sequence[str],
@@ -26,11 +32,7 @@ def read_codes(
     Raises:
         Fatal: With `error_code`, if the file cannot be read or a key in `required_keys` is missing.
     """
-    file = (
-        override_dir / name
-        if override_dir is not None and (override_dir / name).is_file()
-        else BUILTIN_TEMPLATES_DIR / name
-    )
+    file = own_table(override_dir, name) or BUILTIN_TEMPLATES_DIR / name
     names = {column: column for column in columns}
     try:
         table = read_table(file, lambda header: names.get(plain_name(header)), columns, "#")

@@ -1,7 +1,7 @@
 """Plan or read the pairs whose time has come (`store.records.rechecks`).
 
-These are retained slots that have passed, records that wait for a policy, closed pairs with an open task and
-the pairs of erased patients.
+These are retained slots that have passed, slots that were rejected as taken, records that wait for a policy,
+closed pairs with an open task and the pairs of erased patients.
 """
 
 from __future__ import annotations
@@ -11,6 +11,7 @@ from medmost.store.records import rechecks
 from medmost.store.transaction import Transaction
 from medmost.sync.commit import finish
 from medmost.sync.pairs import erased_pairs
+from medmost.sync.pairs.availability import index_offers
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.stored_values import TASK_RECHECK_SECONDS, is_kept_for_task
@@ -40,4 +41,6 @@ def recheck(tx: Transaction, context: Context, entries: list[tuple[int, str]]) -
             rechecks.add(tx, id_, work.now + TASK_RECHECK_SECONDS)
         else:
             replan(work, row)
+            if context.booking_enabled:
+                index_offers(tx, [row])
     finish(work)

@@ -18,7 +18,8 @@ from medmost.domain.record import Side
 from medmost.features.federal.booking.directory import parse_slot_id, slot_id
 from medmost.store import settings
 from medmost.store.controls import drift, mapping_versions
-from medmost.store.records import deliveries
+from medmost.store.records import deliveries, pending_reads
+from medmost.sync.rereads.taken_slots import WITHHELD_SECONDS
 from medmost.systems.soap.envelope import IncomingCall
 from support.fakes.fer_hub import (
     ANNA,
@@ -393,3 +394,24 @@ async def test_slot_id_outlasts_a_schedule_that_is_entered_again(tmp_path):
         await env.synchronize()
         assert offered[0] not in await hub.free_times()
         assert (await hub.book(offered[0])).code == "SUCCESS"
+
+
+@pytest.mark.parametrize("is_listed_as_free", [True, False])
+async def test_time_that_is_rejected_as_taken_is_read_again_and_not_offered(tmp_path, is_listed_as_free):
+    clock = ManualClock()
+    async with booking_env(tmp_path, clock) as (env, hub):
+        await hub.identify(ANNA)
+        first, *others = await hub.free_times()
+        env.emias.reject_writes("visit", "SIM_SLOT_TAKEN", times=1)
+        assert (await hub.book(first)).code == "APPOINT_TIME_IS_BUSY"
+        assert await hub.free_times() == others
+        ref = env.emias.refs("slot")[0]
+        reads = partial(pending_reads.next_batch, side="emias", kinds=["slot"])
+        assert await env.database.read(reads) == [("slot", ref)]
+        if not is_listed_as_free:
+            env.emias.edit("slot", ref, status="BUSY")
+        await env.synchronize()
+        assert (await hub.free_times(), await env.database.read(reads)) == (others, [])
+        clock.at += WITHHELD_SECONDS
+        await env.synchronize()
+        assert await hub.free_times() == [first] * is_listed_as_free + others

@@ -196,6 +196,10 @@ EVENT_LABELS: Final = Choices(
 )
 """The events and groups of events that cause notifications."""
 
+REJECTED_ORGANIZATION_ADVICE: Final = Label(
+    "An administrator must correct the organization's certificate or its registration. The signed documents "
+    "are then sent automatically."
+)
 ADVICE_LABELS: Final = Choices(
     {
         "approval": Label("Review the proposal and approve it."),
@@ -219,6 +223,7 @@ ADVICE_LABELS: Final = Choices(
         "outage": Label("Changes are queued and will be sent when the system responds."),
         "paused": Label("An operator paused sending. Changes are queued."),
         "proposed": Label("Another user must approve it."),
+        "registry": REJECTED_ORGANIZATION_ADVICE,
         "stale": Label("This data has not been updated recently. Check the polling schedule and limits."),
         "template": Label("Documents wait until an administrator corrects the file and restarts medmost."),
         "unreadable_list": Label("Changes may be missing. Report the error to the system's administrator."),

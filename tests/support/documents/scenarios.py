@@ -22,7 +22,7 @@ from typing import Any
 import structlog
 
 from medmost.domain.record import Side
-from medmost.features.federal.documents.remd.client import load_error_actions
+from medmost.features.federal.documents.remd.error_table import load_error_actions
 from medmost.store.records import pairs
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.replan import replan

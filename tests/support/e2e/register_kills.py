@@ -14,7 +14,7 @@ import time
 from contextlib import AsyncExitStack
 from pathlib import Path
 
-from support.e2e.processes import Systems, link_all_citizens, medmost, simulator_process, until
+from support.e2e.processes import Systems, link_all_citizens, medmost, simulator_process, try_operation, until
 from support.e2e.user_actions import cabinet, cabinet_page
 
 WRONG = "silent twice early forgotten file-twice elsewhere late refused".split()
@@ -61,6 +61,14 @@ def faults(share: float, seed: int) -> list[dict]:
     return [*rules, {"effect": "answer-lost", "path": "/emdr", "share": share}]
 
 
+async def release_taken_numbers(systems: Systems) -> None:
+    """Act as the operator if the faults have hit one version so often that medmost has opened a task."""
+    _, held = await try_operation(systems, "pairs.list", kind="result", state="refused")
+    for record in held:
+        if "CANT_REG_VERSION" in (record["refused"] or ""):
+            await try_operation(systems, "pairs.release", pair=record["pair"])
+
+
 async def run_scenario(folder: Path, *, patients: int, kills: int, share: float, seed: int) -> list[str]:
     """Link patients, correct their lab results repeatedly and kill medmost in between.
 
@@ -97,6 +105,7 @@ async def run_scenario(folder: Path, *, patients: int, kills: int, share: float,
                 kill_count = await systems.fired("gosuslugi")
 
         async def is_visible() -> bool:
+            await release_taken_numbers(systems)
             for patient, read_page in cabinets.items():
                 page = await read_page()
                 if any(conclusions[ref] not in page for ref, owner in results.items() if owner == patient):

@@ -14,7 +14,8 @@ from lxml import etree
 
 from medmost.features.federal.documents.cda import parse
 from medmost.features.federal.documents.remd.callbacks import RemdEndpoint
-from medmost.features.federal.documents.remd.client import RemdClient, load_error_actions
+from medmost.features.federal.documents.remd.client import RemdClient
+from medmost.features.federal.documents.remd.error_table import load_error_actions
 from medmost.systems.http.transport import HttpRequest, HttpResponse, NoResponse
 from medmost.systems.settings import RemdSettings
 from medmost.systems.signing.signer import Signer, make_signer
@@ -200,6 +201,13 @@ class Register:
             result = f"<c:status>error</c:status>{_errors('c', code, error_message)}"
         await self._call(
             f'<c:registerDocumentResult xmlns:c="{CALLBACK}">{reference}{result}</c:registerDocumentResult>'
+        )
+
+    async def send_result_of_message(self, message_id: str, uid: str) -> None:
+        """Report a registration as the real registry does, without the document's UID."""
+        await self._call(
+            f"<registerDocumentResult><relatesToMessage>{message_id}</relatesToMessage><status>success</status>"
+            f"<registryItem><emdrId>{self._number(uid)}</emdrId></registryItem></registerDocumentResult>"
         )
 
     async def _call(self, body: str) -> bytes:

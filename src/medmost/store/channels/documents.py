@@ -57,11 +57,17 @@ class DocumentContents(msgspec.Struct, frozen=True, kw_only=True):
     origin: str | None = None
     key: str = ""  # the idempotency key of the write
     message: str = ""  # the ID of the last message that submitted it to РЭМД
+    earlier_messages: tuple[str, ...] = ()
+    is_repeated: bool = False  # an earlier message had no result when the last one was sent
     taken: bool = False  # РЭМД acknowledged that message and will send a result
     emdr_id: str = ""  # the registry number in РЭМД
     rejection: str = msgspec.field(default="", name="said")  # the reason why РЭМД rejected it
+    needs_dictionary: bool = False  # one of those errors is about a dictionary
     return_reason: ReturnReason | None = None
+    returns: int = 0  # how often РЭМД has returned this version of the record for a new signature
+    stopped_at: float = 0.0  # when РЭМД first rejected it because of its organization
     number_taken: bool = False  # РЭМД has a different document with this version number
+    is_version_forbidden: bool = False  # РЭМД accepts no new version of the document
     source: DocumentSource | None = None  # release 0.10.0 stored none
 
 

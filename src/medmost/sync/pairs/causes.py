@@ -11,6 +11,7 @@ from medmost.domain.reasons import (
     Reason,
     blocked_state,
     loss_of,
+    reported_reasons,
     review_reason,
     standing_cause,
 )
@@ -27,6 +28,9 @@ from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context
 
 MAX_DETAIL_LENGTH = 120
+_REJECTED_CORRECTION = {Reason.NOT_WITHDRAWN, Reason.CORRECTION_HELD, Reason.REJECTED}
+_NO_NEXT_VERSION = ("MM-DOC-", "MM-REMD-VERSION", "RESTRICT_NEW_VERSION")
+"""The codes of documents that medmost cannot make, and of versions that РЭМД forbids."""
 
 
 def index_causes(tx: Transaction, context: Context, rows: Iterable[PairRow], now: float | None) -> None:
@@ -71,12 +75,25 @@ def index_causes(tx: Transaction, context: Context, rows: Iterable[PairRow], now
 def _cause(context: Context, row: PairRow, *, exposed: bool) -> str | None:
     """Return the cause under which a pair is listed, or None if it needs no operator."""
     if row.state in causes.STATES:
+        if _is_rejected_version(context, row.pair):
+            return Reason.CORRECTION_HELD
         return review_reason(row.pair) or str(row.state)
     if exposed:
         return review_reason(row.pair) or "withdrawing"
     cause = standing_cause(row.pair)
     is_unlinked = row.state == PairState.NO_CONSENT and context.answers_requests
     return None if cause == UNLINKED_REQUEST and not is_unlinked else cause
+
+
+def _is_rejected_version(context: Context, pair: Pair) -> bool:
+    """Return whether a document is outdated only because of a rejection by РЭМД that can be resolved.
+
+    The next version then replaces the document, so the task is the rejection and not a withdrawal.
+    """
+    if pair.rejection is None or pair.rejection.code.startswith(_NO_NEXT_VERSION):
+        return False
+    is_document = context.declared_kind(pair.kind).channel == "remd"
+    return is_document and reported_reasons(pair) == _REJECTED_CORRECTION
 
 
 def _store_hidden_causes(tx: Transaction, rows: Mapping[int, PairRow]) -> None:

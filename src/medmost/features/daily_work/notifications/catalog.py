@@ -204,8 +204,8 @@ NOTIFICATIONS: Final = {
             "queued, and none are lost.\n"
             "medmost retries with one document at least every 15 minutes and will resume "
             "automatically.\n"
-            "What to do: correct the organization's registration with REMD. `medmost documents list` "
-            "shows the cause."
+            "What to do: correct the organization's certificate or its registration with REMD. "
+            "`medmost status` shows the cause."
         ),
     ),
     "secret": (

@@ -13,6 +13,7 @@ from medmost.features.daily_work.tasks.causes import (
     OTHER_ZONE_ADVICE,
     OTHER_ZONE_TITLE,
 )
+from medmost.i18n.choices import REJECTED_ORGANIZATION_ADVICE
 from medmost.i18n.labels import Choices, Label
 
 _CONSENT: Final = Label(
@@ -58,6 +59,7 @@ _EXPLANATIONS: Final = {
     "failing": (Label("the system responds to this record with an error"), _ASK_SUPPORT),
     "failing_correction": (Label("the system responds to the correction with an error"), _ASK_SUPPORT),
     "registry": (Label("awaiting registration in REMD"), _AUTOMATIC),
+    "rejected_organization": (Label("REMD rejects the clinic's documents"), REJECTED_ORGANIZATION_ADVICE),
     "no_remd_address": (
         Label("the REMD address is not configured"),
         Label("An administrator sets gosuslugi.remd.url in systems.toml, and restarts medmost."),
@@ -98,9 +100,11 @@ VISIBLE_LABELS: Final = Choices(
 )
 
 
-def explanation(code: str, since: float | None = None) -> Explanation:
-    text, advice = ({"ru": label.text("ru"), "en": label.text("en")} for label in _EXPLANATIONS[code])
-    return Explanation(code, text, advice, since)
+def explanation(code: str, since: float | None = None, *, advice: Label | None = None) -> Explanation:
+    """Return the explanation of a cause. `advice` replaces its usual advice."""
+    label, usual_advice = _EXPLANATIONS[code]
+    text, todo = ({"ru": item.text("ru"), "en": item.text("en")} for item in (label, advice or usual_advice))
+    return Explanation(code, text, todo, since)
 
 
 def restricted_by_name(since: float | None) -> Explanation:
@@ -115,6 +119,7 @@ def page_of(code: str) -> str:
         "suspended": "/tasks?cause=link",
         "failing_correction": "/tasks?cause=outdated",
         "unsigned": "/documents",
+        "rejected_organization": "/documents?state=signed",
         "other_zone": "/tasks?cause=invalid",
         "paused": "/stages",
         "waiting": "/stages",

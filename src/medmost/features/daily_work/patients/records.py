@@ -16,7 +16,12 @@ from medmost.features.daily_work.patients.choices import explanation, restricted
 from medmost.features.daily_work.patients.schemas import Explanation, PatientRecord
 from medmost.features.daily_work.status.schemas import Status
 from medmost.features.daily_work.tasks import snapshot
-from medmost.features.daily_work.tasks.causes import is_group_visit, is_other_zone
+from medmost.features.daily_work.tasks.causes import (
+    REMD_ADVICE,
+    administrator_rejection,
+    is_group_visit,
+    is_other_zone,
+)
 from medmost.features.daily_work.tasks.grouping import ids_of_held
 from medmost.features.records.pairs.error_texts import declined_text
 from medmost.features.records.pairs.service import pair_lines
@@ -107,6 +112,8 @@ def explain_causes(
         if hold := held.get(row.pair.id):
             if is_other_zone(hold.detail):
                 return explanation("other_zone", hold.since)
+            if code := administrator_rejection(hold.cause, hold.detail):
+                return explanation(hold.cause, hold.since, advice=REMD_ADVICE[code])
             return explanation("group_visit" if is_group_visit(hold.detail) else hold.cause, hold.since)
         if items := findings.get(row.pair.id):
             return explanation(audit_findings.CAUSE, items[0].found_at)
@@ -139,6 +146,8 @@ def _delivery_cause(
         code = "dead"
     elif delivery.reason == WaitReason.DEFAULTS:
         code = "defaults"
+    elif delivery.reason == WaitReason.ORGANIZATION:
+        code = "rejected_organization"
     elif code == "coming" and delivery.reason.startswith((WaitReason.PARENT, WaitReason.PREVIOUS_HOLDER)):
         code = "parent"
     elif code == "uncovered" and delivery.reason == WaitReason.PAPER_CONSENT:

@@ -29,6 +29,7 @@ PROBLEM_LABELS: Final = Choices(
         "outage": Label("unreachable"),
         "paused": Label("paused"),
         "proposed": Label("awaiting approval"),
+        "registry": Label("REMD rejects the clinic's documents"),
         "stale": Label("out of date"),
         "template": Label("a document template fails"),
         "unreadable_list": Label("a list cannot be read"),

@@ -13,7 +13,7 @@ from medmost.features.daily_work.status.choices import DELIVERY_COUNT_LABELS, PR
 from medmost.features.daily_work.status.connections import Connection, channel_connections, system_connection
 from medmost.features.daily_work.status.schemas import ShiftReport, Status, SyncResult
 from medmost.features.daily_work.tasks.schemas import TaskCounts
-from medmost.i18n.choices import EVENT_LABELS
+from medmost.i18n.choices import ADVICE_LABELS, EVENT_LABELS
 from medmost.i18n.formatting import describe_estimate
 from medmost.i18n.routes import describe_stall, route_advice
 from medmost.i18n.stale_lists import describe_delay
@@ -84,6 +84,7 @@ def print_status(result: Status) -> None:
     for failure in result.template_errors:
         out.print(f"{failure.code}: {display_name(failure.kind)}. {failure.why[lang()]}", style="bold red")
     _print_stalled_routes(result)
+    _print_rejected_organizations(result)
     _print_tasks(result.tasks)
     _print_blockers(result)
 
@@ -142,6 +143,14 @@ def _print_stalled_routes(result: Status) -> None:
         details = ", ".join([code, *(display_name(name) for name in names if name)])
         out.print(f"{describe_stall(route, system, lang())} ({details})", style="bold red")
         print_localized(route_advice(route, code))
+
+
+def _print_rejected_organizations(result: Status) -> None:
+    label = PROBLEM_LABELS[lang()]["registry"]
+    for entry in result.rejected_organizations:
+        out.print(f"{label}: {entry.organization} ({entry.code})", style="bold red")
+    if result.rejected_organizations:
+        out.print(ADVICE_LABELS[lang()]["registry"])
 
 
 def _print_tasks(tasks: TaskCounts) -> None:

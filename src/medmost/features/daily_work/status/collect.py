@@ -20,6 +20,7 @@ from medmost.features.daily_work.status.schemas import (
     Deliveries,
     Drift,
     KindStatus,
+    RejectedOrganization,
     StaleListStatus,
     StalledRoute,
     Status,
@@ -29,6 +30,7 @@ from medmost.features.daily_work.status.schemas import (
 from medmost.features.daily_work.tasks import snapshot
 from medmost.features.daily_work.tasks.schemas import TaskCounts
 from medmost.features.federal.documents import template_errors
+from medmost.features.federal.documents.remd.blocked_organizations import active_blocks
 from medmost.store import settings
 from medmost.store.controls import (
     clinic_connections,
@@ -288,6 +290,10 @@ def stored_status(
             TemplateFailure(kind=kind, code=TEMPLATE_ERROR, why=message.as_dict())
             for kind, message in template_errors.current(tx, kinds).items()
         ],
+        "rejected_organizations": [
+            RejectedOrganization(organization=organization, code=block.code, since=_iso(block.since))
+            for organization, block in active_blocks(tx).items()
+        ],
         "denied": {incident.system: incident.code for incident in incidents.ongoing(tx, ["token"])},
         "drift": drift_status(tx),
         "deliveries": Deliveries(**deliveries.pending(tx)),
@@ -355,8 +361,8 @@ def build_status(
     """Combine the result of `stored_status` with the health of the systems.
 
     The status is `healthy` if both systems are reachable and grant access, commits complete and there are no
-    stalled routes, failed deliveries, safety stops, held fields, failing templates or lists that polling
-    cannot read.
+    stalled routes, failed deliveries, safety stops, held fields, failing templates, organizations that
+    REMD rejects or lists that polling cannot read.
     """
     denied = state.pop("denied")
     explained = {*maintenance, *denied}
@@ -379,7 +385,8 @@ def build_status(
         )
     reachable = all(system.reachable for system in system_statuses.values())
     is_blocked = commits_stalled or state["deliveries"].dead or state["brakes"] or state["drift"]
-    is_failing = denied or unpolled or state["stalled_routes"] or state["template_errors"]
+    failures = ("stalled_routes", "template_errors", "rejected_organizations")
+    is_failing = denied or unpolled or any(state[name] for name in failures)
     return Status(
         healthy=reachable and not is_blocked and not is_failing,
         systems=system_statuses,

@@ -58,6 +58,8 @@ def _channel_connection(status: Status, service: str, lang: Lang) -> Connection:
         failure = Label("Address not configured")
     elif any(entry.route in SERVICES[service] for entry in status.stalled_routes):
         failure = Label("Failing")
+    elif service == RouteName.REMD and status.rejected_organizations:
+        failure = Label("Rejects a clinic")
     normal = Label("No incidents") if last_ok or activity.queued else Label("Not used yet")
     last_success = short_time(last_ok, lang) if last_ok else Label("none yet").text(lang)
     facts = [(Label("Last success").text(lang), last_success)]

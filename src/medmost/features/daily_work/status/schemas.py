@@ -142,6 +142,14 @@ class TemplateFailure(Struct, kw_only=True):
     why: LocalizedText
 
 
+class RejectedOrganization(Struct, kw_only=True):
+    """An organization (OID) whose signature or registration REMD rejects, with the first error."""
+
+    organization: str
+    code: str
+    since: str
+
+
 class ChannelActivity(Struct, kw_only=True):
     """The last successful exchange with a federal service, and the queued records of its data types.
 
@@ -169,6 +177,7 @@ class Status(Struct, kw_only=True):
     stale_lists: list[StaleListStatus] = []
     stalled_routes: list[StalledRoute] = []
     template_errors: list[TemplateFailure] = []
+    rejected_organizations: list[RejectedOrganization] = []
     upgrade_steps: int = 0  # the unfinished ones
     channels: list[str] = []  # the federal services in use
     channels_without_address: list[str] = []

@@ -26,6 +26,7 @@ SEVERITY: Final = {
     "denied": CRITICAL,
     "stalled": CRITICAL,
     "template": CRITICAL,
+    "registry": CRITICAL,
     "unreadable_list": SERIOUS,
     "stale": SERIOUS,
     "certificate": SERIOUS,
@@ -41,6 +42,7 @@ PAGES: Final = {
     "stalled": "/notices",
     "certificate": "/systems",
     "template": "/documents",
+    "registry": "/documents?state=signed",
     "unreadable_list": "/systems",
     "stale": "/schedule",
     "paused": "/stages",
@@ -185,6 +187,10 @@ def _items_from_status(status: Status, lang: Lang) -> list[Attention]:
         {"what": "template", "code": failure.code, "kind": failure.kind, "reason": failure.why[lang]}
         for failure in status.template_errors
     ]
+    items += [
+        {"what": "registry", "code": entry.code, "reason": entry.organization, "since": entry.since}
+        for entry in status.rejected_organizations
+    ]
     return items
 
 
@@ -217,6 +223,8 @@ def _build_concern(
 def _build_part(item: Attention, page: str, lang: Lang, titles: Titles) -> ConcernPart:
     if item_page := item.get("page"):
         return ConcernPart(APPROVAL_LABELS[lang][item_page], item.get("count", 1), item_page)
+    if item["what"] == "registry":
+        return ConcernPart(item["reason"], 1, page)
     names = (system_name(item.get("system", ""), lang), kind_name(item.get("kind", ""), lang, titles))
     title = " · ".join(name for name in names if name)
     has_reason = item["what"] in ("stale", "template")

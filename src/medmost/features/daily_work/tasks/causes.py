@@ -19,10 +19,11 @@ from medmost.domain.reasons import (
     UNSERVED_FILE,
     Reason,
 )
-from medmost.domain.record import POLICY
+from medmost.domain.record import POLICY, Side
 from medmost.domain.requests import REQUEST
 from medmost.domain.states import Loss
 from medmost.features.daily_work.tasks.schemas import Task
+from medmost.features.federal.documents.remd import error_table
 from medmost.i18n.choices import REASON_LABELS
 from medmost.i18n.labels import Choices, Label
 from medmost.i18n.names import Lang
@@ -517,6 +518,7 @@ LOSS_LABELS: Final = Choices(
 """The labels for the detail of the cause `went_back`."""
 REMD_WITHDRAWAL: Final = "remd_withdrawal"
 REMD_DOCTOR: Final = "remd_doctor"
+REMD_SIGNATURE: Final = "remd_signature"
 SHARED_NUMBER: Final = "shared_number"
 LETTER_REQUESTS: Final = Choices(
     {name: cause.request for name, cause in CAUSES.items() if cause.request}
@@ -526,6 +528,10 @@ LETTER_REQUESTS: Final = Choices(
             "Another card has the same policy number. A likely cause is a newborn who is registered with the "
             "mother's policy. If the cards describe different people, keep both, and enter each person's own "
             "number. Merge the cards only if they describe one person."
+        ),
+        REMD_SIGNATURE: Label(
+            "REMD keeps rejecting the doctor's signature. Have the doctor's certificate checked or replaced, "
+            "and tell us, so that we can return the documents for signing."
         ),
         REMD_DOCTOR: Label(
             "REMD rejected the doctor's details. Compare them with FRMR. "
@@ -580,6 +586,29 @@ _RESOURCE_ADVICE: Final = {
         "“fhir: {standalone_observations: true}” to the system file."
     ),
 }
+REMD_ADVICE: Final = {
+    error_table.DICTIONARY: Label(
+        "An administrator loads the dictionary that the response names with “medmost dictionaries load”. The "
+        "documents that need it then return to their doctors automatically."
+    ),
+    error_table.VERSION: Label(
+        "REMD does not accept this version. Ask the REMD operator to withdraw or replace the earlier "
+        "document. If the number was only taken, check the record again to create the next version."
+    ),
+    error_table.CERTIFICATE: Label(
+        "REMD rejects the organization's signature only on these documents. An administrator finds the cause "
+        "in the response. Then check the records again. The doctors' signatures remain valid."
+    ),
+    error_table.ORGANIZATION: Label(
+        "REMD rejects the organization only in these documents. An administrator compares the response with "
+        "its registration. Then check the records again. The doctors' signatures remain valid."
+    ),
+    error_table.OTHER: Label(
+        "The clinic cannot correct this error. An administrator follows the response, or asks the REMD "
+        "operator. Then check the records again. An unchanged document needs no new signature."
+    ),
+}
+"""The advice for each rejection by REMD that only an administrator can resolve."""
 _OTHER_HOLDER_ADVICE: Final = Label(
     "If a newborn's card has the mother's policy number, do not revoke her link. Resume it after the child's "
     "card has its own number."
@@ -600,12 +629,22 @@ def advice_for(task: Task, lang: Lang) -> list[str]:
         return [_RESOURCE_ADVICE[task.detail.rpartition(" ")[2]].text(lang)]
     if is_shared_number(task.cause, task.kind):
         return [SHARED_NUMBER_ADVICE.text(lang)]
+    if code := administrator_rejection(task.cause, task.detail):
+        own = [CAUSE_ADVICE[lang][task.cause]] if task.cause == "correction_held" else []
+        return [REMD_ADVICE[code].text(lang), *own]
     advice = list(dict.fromkeys(CAUSE_ADVICE[lang][cause] for cause in task.causes))
     if "link" in task.causes and task.detail in ("", Suspension.OTHER_PERSON):
         advice.append(_OTHER_HOLDER_ADVICE.text(lang))
     if (task.cause, task.kind) == ("reassigned", "visit"):
         advice.insert(0, _REASSIGNED_VISIT_ADVICE.text(lang))
     return advice
+
+
+def administrator_rejection(cause: str, detail: str) -> str:
+    """Return the key in `REMD_ADVICE` of a rejection that the clinic cannot resolve, or an empty string."""
+    side, __, code = detail.partition(" ")
+    is_rejection = cause in ("refused", "correction_held") and side == Side.GOSUSLUGI
+    return error_table.administrator_code(code) if is_rejection else ""
 
 
 def is_shared_number(cause: str, kind: str) -> bool:

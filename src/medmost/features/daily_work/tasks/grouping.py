@@ -25,6 +25,7 @@ from medmost.features.daily_work.tasks.causes import (
     SERIOUS,
     SEVERITIES,
     Party,
+    administrator_rejection,
     awaits_resource,
     is_for,
     is_group_visit,
@@ -182,7 +183,9 @@ def _party(problem: Problem, is_widespread: bool) -> Party:
         return Party.SHIFT_LEAD
     if is_group_visit(problem.detail):
         return Party.OPERATOR
-    if awaits_resource(problem.cause, problem.detail):
+    if awaits_resource(problem.cause, problem.detail) or administrator_rejection(
+        problem.cause, problem.detail
+    ):
         return Party.SHIFT_LEAD
     if problem.cause in ("invalid", "refused") and (is_widespread or reason in _MAPPING_ERRORS):
         return Party.SHIFT_LEAD
@@ -215,6 +218,8 @@ def letter_side(problem: Problem) -> Side | None:
     """Return the system whose staff can act on a problem, or None if a letter is of no use."""
     if is_other_zone(problem.detail):
         return None
+    if administrator_rejection(problem.cause, problem.detail):  # only the clinic can warn the patient
+        return Side.EMIAS if problem.cause == "correction_held" else None
     party = _party(problem, is_widespread=False)
     if party is Party.PORTAL or (party is Party.SHIFT_LEAD and problem.detail.startswith(Side.GOSUSLUGI)):
         return Side.GOSUSLUGI

@@ -25,6 +25,7 @@ from medmost.features.daily_work.tasks.causes import (
     CAUSES,
     LOSS_LABELS,
     REMD_DOCTOR,
+    REMD_SIGNATURE,
     REMD_WITHDRAWAL,
     SHARED_NUMBER,
     is_shared_number,
@@ -33,10 +34,10 @@ from medmost.features.daily_work.tasks.grouping import TaskGroups, letter_side
 from medmost.features.daily_work.tasks.schemas import LetterLine, Recipient, RefGroup
 from medmost.features.daily_work.tasks.store import ItemRefs, Problem, Selection
 from medmost.features.federal.documents.cda.parse import organization_and_patient
-from medmost.features.federal.documents.remd.client import load_error_actions
+from medmost.features.federal.documents.remd.error_table import load_error_actions
 from medmost.features.federal.documents.remd.outcomes import registered_versions
 from medmost.features.records.pairs.choices import ATTRIBUTE_LABELS
-from medmost.features.records.pairs.error_texts import rejection_text
+from medmost.features.records.pairs.error_texts import impersonal_rejection, rejection_text
 from medmost.features.records.pairs.labels_service import name_rows, policy_numbers
 from medmost.features.records.pairs.schemas import InvalidField
 from medmost.features.records.pairs.service import invalid_fields
@@ -54,6 +55,7 @@ from medmost.sync.pairs.clinics import clinic_of_listed
 from medmost.translation import gettext as _
 
 REPORT_CAUSES: Final = ("report", "disputed", "confirmed_error", "disowned")
+_REJECTED: Final = ("refused", "correction_held")
 _DOCUMENT_NUMBER: Final = "document_id"
 
 
@@ -94,10 +96,12 @@ def _request(app: App, problem: Problem) -> str:
     is_document = problem.kind in app.context.mappings and app.context.kind(problem.kind).channel == "remd"
     if is_document and problem.cause == "not_withdrawn":
         return REMD_WITHDRAWAL
-    if is_document and problem.cause in ("refused", "correction_held"):
+    if is_document and problem.cause in _REJECTED:
         action = load_error_actions(app.config.folder / TEMPLATES_DIR).get(problem.detail.partition(" ")[2])
         if action is not None and action.next == "doctor":
             return REMD_DOCTOR
+        if action is not None and action.category.discards == "both":
+            return REMD_SIGNATURE
     return problem.cause
 
 
@@ -147,7 +151,7 @@ def contents(tx: Transaction, app: App, items: list[ItemRefs], recipient: str, l
             return _registry_entries(tx, app, item.pair, lang)
         if item.pair not in named:
             return _impersonal_remark(tx, app, item.problem, item.pair, lang)
-        if requests[item.problem] in ("unsigned", REMD_DOCTOR):
+        if requests[item.problem] in ("unsigned", REMD_DOCTOR, REMD_SIGNATURE):
             return _doctor(app, named[item.pair], lang)
         return _remark(tx, app, item.problem, named[item.pair], lang)
 
@@ -164,12 +168,23 @@ def contents(tx: Transaction, app: App, items: list[ItemRefs], recipient: str, l
             row = rows[item.pair]
             number = available_fields(app, row).get(_DOCUMENT_NUMBER) if item.pair in own else None
             line = LetterLine(ref=ref, number=str(number or ""))
+            line.refused = _own_response(app, row, group.cause, is_named=item.pair in named)
             if item.pair in named:
                 line.name = names.get(item.pair, "")
                 line.policy = policies[item.pair]
                 line.problems = _invalid_fields(app, row, group.side)
             group.lines.append(line)
+        if group.lines:
+            group.refused = group.lines[0].refused
     return [group for group, __ in groups]
+
+
+def _own_response(app: App, row: PairRow, cause: str, *, is_named: bool) -> str:
+    """Return the response to a record. It can name the patient, so an unnamed record gets only advice."""
+    if cause not in _REJECTED:
+        return ""
+    text = rejection_text(app, row.pair, values=True) if is_named else impersonal_rejection(app, row.pair)
+    return mask((text or "").partition(" ")[2])
 
 
 def _stated_clinic(app: App, row: PairRow) -> str:
@@ -218,7 +233,7 @@ def _grouped(
     examples = [(members[0].pair, group) for group, members in groups.values()]
     rows = pairs.by_ids(tx, app.context.cipher, {pair for pair, __ in examples})
     for pair, group in examples:
-        if group.cause in ("refused", "correction_held"):
+        if group.cause in _REJECTED:
             text = rejection_text(app, rows[pair].pair, values=bool(remarks))
             group.refused = mask((text or "").partition(" ")[2])
         group.problems = [

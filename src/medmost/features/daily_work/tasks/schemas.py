@@ -143,6 +143,7 @@ class LetterLine(Struct, kw_only=True):
     name: str = ""  # the patient, the title and the date
     policy: str = ""
     problems: list[InvalidField] = []
+    refused: str = ""  # the response to this record
 
 
 class RefGroup(Struct):
@@ -162,9 +163,8 @@ class RefGroup(Struct):
     remark: str = ""
     reply_by: float | None = None
     lines: list[LetterLine] = []
-    request: str = (
-        ""  # what a letter asks for: the cause, `shared_number`, `remd_withdrawal` or `remd_doctor`
-    )
+    # A letter's request: the cause, `shared_number`, `remd_withdrawal`, `remd_doctor` or `remd_signature`.
+    request: str = ""
 
 
 class AcceptedRecord(Struct):

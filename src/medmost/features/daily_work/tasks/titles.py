@@ -17,6 +17,7 @@ from medmost.features.daily_work.tasks.causes import (
     PARTY_LABELS,
     SENTENCE,
     Party,
+    administrator_rejection,
     awaits_resource,
 )
 from medmost.features.daily_work.tasks.grouping import IDENTITY_REVIEW, OTHER_ZONE, PER_CLINIC, TaskGroups
@@ -105,7 +106,10 @@ def _problem_title(app: App, problem: Problem, lang: Lang) -> str:
         )
     if problem.cause == "brake" and problem.detail in REASONS:
         return f"{label}: {REASONS[problem.detail].text(lang)}"
-    has_detail = problem.detail and problem.cause in ("link", "refused", FINDING)
+    has_detail = problem.detail and (
+        problem.cause in ("link", "refused", FINDING)
+        or administrator_rejection(problem.cause, problem.detail)
+    )
     return f"{label} ({_detail(app, problem, lang)})" if has_detail else label
 
 

@@ -86,6 +86,7 @@ class RemdChannel:
             await self._rejected.retry_changed(kind)
         if self._registration is not None:
             await self._registration.search_unconfirmed(kind)
+            await blocked_organizations.end_idle_blocks(self._context, self._database)
         yield Page((), {})
 
     def everything(self, kind: str) -> AsyncIterator[Page]:
@@ -236,6 +237,7 @@ class RemdChannel:
                 blocked_organizations.reserve_probe,
                 organization=organization_and_patient(document.contents.file)[0],
                 now=self._context.clock.now(),
+                was_rejected=bool(document.contents.stopped_at),
             )
             if await self._database.read(blocked_organizations.active_blocks) and (
                 wait_seconds := await self._database.write(reserve_attempt)
@@ -245,18 +247,19 @@ class RemdChannel:
         record_response = partial(
             outcomes.store_response, context=self._context, document=document, response=response
         )
-        updated = await self._database.write(record_response)
+        stored = await self._database.write(record_response)
+        response = stored.response
         if response.what == "taken":
             return _wait_for_registry(timeout_seconds, outdated=outdated)
-        if response.what == "stopped":
-            return Unready(WaitReason.ORGANIZATION, blocked_organizations.FIRST_PROBE_SECONDS)
+        if response.what in outcomes.WAITS:
+            return outcomes.WAITS[response.what]
         if outdated and response.what == "registered":
             raise Stale("MM-SYS-STALE", _("REMD has a newer document"))
         if outdated:
             return Unready(WaitReason.REGISTRY, 1.0)
         if response.error is not None:
             raise response.error
-        return as_observation(updated or document)
+        return as_observation(stored.document or document)
 
     async def _sign_with_command(self, document: StoredDocument) -> StoredDocument | Unready:
         """Request the doctor's signature from `doctor_command`, or return the reason to wait for it."""

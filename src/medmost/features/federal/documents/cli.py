@@ -181,7 +181,7 @@ def sign(
 def show(response: DocumentList) -> None:
     for block in response.stopped:
         since = at(block.since)
-        message = localized(_("REMD is rejecting all documents of organization"))
+        message = localized(_("REMD is rejecting the documents of organization"))
         out.print(f"{message} {block.organization}: {block.code} ({since})", style="red")
     if count := response.withheld:
         margin = response.withheld_margin
@@ -194,7 +194,7 @@ def show(response: DocumentList) -> None:
     titles = localized(_("Document|Record|Doctor|Created")).split("|")
     output = table("ID", *titles, *(["РЭМД"] if has_numbers else []))
     for row in response.rows:
-        name = f"{row.edition_name[lang()]} ({row.edition})"
+        name = f"{row.edition_name[lang()]} ({row.edition})\n{row.rejection}".strip()
         number = [row.emdr_id] if has_numbers else []
         output.add_row(str(row.id), name, row.key, row.doctor, at(row.made_at), *number)
     out.print(output)

@@ -83,7 +83,9 @@ def import_signed_file(
     versions = documents.of_pair(tx, context.cipher, row.pair.id)
     uid = document_uid(context, row.pair.id, header.version, checked.file)
     if existing := next((item for item in versions if item.uid == uid), None):
-        return None if existing.state is DocumentState.REGISTERED else error or existing
+        if existing.state is DocumentState.REGISTERED:
+            return None
+        return error or _with_current_signatures(tx, context, existing, checked)
     last_registered = max(
         (item.version for item in versions if item.state is DocumentState.REGISTERED), default=0
     )
@@ -119,6 +121,21 @@ def import_signed_file(
     index_clinics(tx, [row])
     stored = documents.add(tx, context.cipher, document)
     return error or stored
+
+
+def _with_current_signatures(
+    tx: Transaction, context: Context, document: StoredDocument, checked: CheckedFile
+) -> StoredDocument:
+    """Store the signatures that EMIAS has now, if РЭМД has rejected the doctor's."""
+    if document.contents.by_doctor is not None:
+        return document
+    by_organization = checked.by_organization.der if checked.by_organization else None
+    contents = msgspec.structs.replace(
+        document.contents, by_doctor=checked.by_doctor.der, by_organization=by_organization
+    )
+    signed = msgspec.structs.replace(document, contents=contents)
+    documents.save(tx, context.cipher, signed)
+    return signed
 
 
 def _check_patient(

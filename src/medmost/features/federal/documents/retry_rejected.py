@@ -74,9 +74,13 @@ class RejectedRecords:
 
     def _changed_file_digest(self, tx: Transaction, row: PairRow) -> bytes | None:
         versions = documents.of_pair(tx, self._context.cipher, row.pair.id)
-        rejected = next(
-            (document for document in reversed(versions) if document.state is DocumentState.REFUSED), None
+        rejected = max(
+            (document for document in versions if document.state is DocumentState.REFUSED),
+            key=lambda document: (document.changed_at, document.id),
+            default=None,
         )
+        if rejected is not None and rejected.contents.is_version_forbidden:
+            return None  # no other file would be accepted either
         record = rejected.contents.record if rejected is not None else None
         sent_fields = (
             signing_queue.fields_to_send(self._context, row.pair.kind, record) if record is not None else None

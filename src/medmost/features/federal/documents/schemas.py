@@ -14,6 +14,8 @@ class DocumentLine(Struct, kw_only=True):
     """A document and the doctor who must sign it.
 
     `key` is masked. `emdr_id` is the number in РЭМД, and is empty until the document is registered.
+    `rejection` is the reason for the last rejection, in Russian. It has РЭМД's own text only for users who
+    may view values.
     """
 
     id: int
@@ -29,6 +31,7 @@ class DocumentLine(Struct, kw_only=True):
     changed_at: float
     doctor: str
     emdr_id: str = ""
+    rejection: str = ""
 
 
 class StoppedOrganization(Struct, kw_only=True):

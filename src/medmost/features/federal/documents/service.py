@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from contextlib import aclosing
 from functools import partial
 
-from medmost.app import App
+from medmost.app import TEMPLATES_DIR, App
 from medmost.crypto.cipher import Cipher
 from medmost.domain.errors import Fatal
 from medmost.domain.states import DocumentState, View
@@ -16,6 +16,7 @@ from medmost.features.federal.documents.cda.render import DataProblem
 from medmost.features.federal.documents.check_summary import CheckSummary
 from medmost.features.federal.documents.drafts import EDITIONS
 from medmost.features.federal.documents.remd import blocked_organizations
+from medmost.features.federal.documents.remd.error_table import advice_in
 from medmost.features.federal.documents.remd.outcomes import is_authorized
 from medmost.features.federal.documents.rules.validator import Validator
 from medmost.features.federal.documents.schemas import (
@@ -36,7 +37,8 @@ from medmost.features.federal.documents.signatures import has_signing_time, inva
 from medmost.features.federal.documents.signing_queue import document_changed_error, sign
 from medmost.features.federal.documents.visibility import document_kinds, visibility_warnings
 from medmost.features.federal.documents.wrong_units import wrong_units
-from medmost.operations.viewer import disclose
+from medmost.operations.rights import Right
+from medmost.operations.viewer import disclose, viewer_may
 from medmost.store.channels import documents
 from medmost.store.channels.documents import DocumentFilter, StoredDocument
 from medmost.store.records import pairs, patients
@@ -129,7 +131,17 @@ def _list_row(app: App, document: StoredDocument, row: PairRow | None) -> Docume
         changed_at=document.changed_at,
         doctor=document.contents.doctor_name,
         emdr_id=document.contents.emdr_id,
+        rejection=_rejection_text(app, document),
     )
+
+
+def _rejection_text(app: App, document: StoredDocument) -> str:
+    """Return the reason why a document was rejected. The words of РЭМД can quote it, so they are values."""
+    reason = document.contents.rejection
+    if reason and viewer_may(Right.VALUES):
+        disclose(View.LIST, document.pair)
+        return reason
+    return reason and advice_in(reason, app.config.folder / TEMPLATES_DIR)
 
 
 async def show_document(app: App, request: ShowDocument) -> DocumentFile:

@@ -22,6 +22,7 @@ from medmost.domain.wait_reasons import TEMPLATE_ERROR, WaitReason
 from medmost.features.federal.documents.cda.parse import creation_time
 from medmost.features.federal.documents.cda.times import parse_timestamp
 from medmost.features.federal.documents.drafts import Draft, DraftBuilder, missing_data_error
+from medmost.features.federal.documents.repeated_signatures import last_taken_version, with_return_reason
 from medmost.features.federal.documents.signatures import Signature, validate_signature
 from medmost.features.federal.documents.stored_files import matching_draft, with_source
 from medmost.store import settings
@@ -75,10 +76,8 @@ def get_or_create_document(
     versions = documents.of_pair(tx, context.cipher, row.pair.id)
     if unconfirmed := latest_unconfirmed(versions):
         return unconfirmed
-    last_taken_version = max(
-        (document.version for document in versions if document.contents.number_taken), default=0
-    )
-    version = max(1 if write.ref is None else write.expected + 1, last_taken_version + 1)
+    last_taken = last_taken_version(versions, row.pair.emias.version)
+    version = max(1 if write.ref is None else write.expected + 1, last_taken + 1)
     now = context.clock.now()
     fields = fields_to_send(context, write.kind, write.doc)
     draft = _unchanged_draft(tx, drafts, row, fields, [item for item in versions if item.version == version])
@@ -101,6 +100,7 @@ def get_or_create_document(
         needs_signature = existing.state is DocumentState.REFUSED and existing.contents.by_doctor is None
         state = DocumentState.UNSIGNED if needs_signature else existing.state
         updated = msgspec.structs.replace(existing, state=state, made_from=row.pair.emias.version)
+        updated = with_return_reason(updated, versions) if needs_signature else updated
         updated = with_source(updated, draft) if state in UNSENT else updated
         if updated != existing:
             documents.save(tx, context.cipher, updated)
@@ -120,7 +120,7 @@ def get_or_create_document(
         contents=DocumentContents(file=draft.body, doctor=draft.doctor, doctor_name=draft.doctor_name),
     )
     index_clinics(tx, [row])
-    return documents.add(tx, context.cipher, with_source(new_document, draft))
+    return documents.add(tx, context.cipher, with_source(with_return_reason(new_document, versions), draft))
 
 
 def _unchanged_draft(

@@ -2,7 +2,7 @@
 
 | The file                | It is retained if                                                        |
 |-------------------------|--------------------------------------------------------------------------|
-| Is rejected by РЭМД     | It would be rendered the same, because any change may be the fix         |
+| Is rejected by РЭМД     | Only the labels of dictionaries that РЭМД has not objected to differ     |
 | Is unsigned             | Only contact details differ                                              |
 | Is being signed         | Only contact details and the names and versions of dictionaries differ   |
 | Is signed or registered | Its values and their codes are the same, whatever the templates are      |
@@ -12,6 +12,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
+from functools import partial
 from typing import Final
 
 from msgspec.structs import replace
@@ -19,17 +20,19 @@ from msgspec.structs import replace
 from medmost.domain.record import Fields
 from medmost.domain.states import DocumentState
 from medmost.features.federal.documents.cda.parse import (
+    dictionary_oids,
     without_contacts,
     without_dictionary_labels,
-    without_dictionary_names,
 )
 from medmost.features.federal.documents.drafts import Draft, DraftBuilder, Wording
-from medmost.store.channels.documents import StoredDocument
+from medmost.features.federal.documents.remd.error_table import BEFORE_DETAIL
+from medmost.store.channels.documents import DocumentContents, StoredDocument
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 
 _SIGNED: Final = (DocumentState.SIGNED, DocumentState.REGISTERED)
 _ABOUT_DICTIONARY: Final = re.compile(r"codeSystem|справочник|\bНСИ\b", re.IGNORECASE)
+_OID: Final = re.compile(r"\d+(?:\.\d+){4,}")
 
 
 def matching_draft(
@@ -61,11 +64,8 @@ def matching_draft(
         if draft.body == contents.file:
             return draft
         if document.state is DocumentState.REFUSED:
-            # A dictionary's new name is worth another signature only if it can be the fix.
-            is_comparable = draft.body and not _ABOUT_DICTIONARY.search(contents.rejection)
-            if is_comparable and without_dictionary_names(draft.body) == without_dictionary_names(
-                contents.file
-            ):
+            compared = partial(without_dictionary_labels, retained=_rejected_dictionaries(contents))
+            if draft.body and compared(draft.body) == compared(contents.file):
                 return replace(draft, body=contents.file)
             continue
         ignored = without_dictionary_labels if is_signed or is_being_signed else bytes
@@ -81,6 +81,16 @@ def matching_draft(
             used = replace(draft.used, fields=contents.source.fields, codes=contents.source.codes)
             return replace(draft, body=contents.file, problems=(), used=used)
     return None
+
+
+def _rejected_dictionaries(contents: DocumentContents) -> set[str]:
+    """Return the OIDs of the dictionaries whose new version is worth another signature of a rejected file."""
+    advice, _, detail = contents.rejection.partition(BEFORE_DETAIL)
+    # Release 0.11.0 has stored only its advice, which names the command.
+    if not (contents.needs_dictionary or "dictionaries load" in advice or _ABOUT_DICTIONARY.search(detail)):
+        return set()
+    used = dictionary_oids(contents.file)
+    return used.intersection(_OID.findall(detail)) or used
 
 
 def _wordings(document: StoredDocument) -> Iterator[Wording]:

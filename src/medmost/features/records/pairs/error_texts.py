@@ -13,7 +13,7 @@ from medmost.app import TEMPLATES_DIR, App
 from medmost.domain.reasons import rejection_of
 from medmost.domain.record import Pair, Rejection, Side, bare_code
 from medmost.domain.states import View
-from medmost.features.federal.documents.remd.client import advice_in
+from medmost.features.federal.documents.remd.error_table import advice_in
 from medmost.logging import mask
 from medmost.operations.rights import Right
 from medmost.operations.viewer import disclose, viewer_may
@@ -29,10 +29,14 @@ _HTTP_STATUS: Final = re.compile(r"HTTP \d{3}\b")
 def rejection_text(app: App, pair: Pair, values: bool) -> str | None:
     """Return the rejection for which a pair is held."""
     rejection = rejection_of(pair)
+    return str(rejection) if rejection and _reveal(pair, values) else impersonal_rejection(app, pair)
+
+
+def impersonal_rejection(app: App, pair: Pair) -> str | None:
+    """Return the rejection for which a pair is held, without the system's own text."""
+    rejection = rejection_of(pair)
     if rejection is None:
         return None
-    if _reveal(pair, values):
-        return str(rejection)
     advice = ""
     if rejection.code in _OWN_CODES:
         advice = _QUOTATIONS.sub("«…»", rejection.detail)

@@ -48,6 +48,20 @@ async def test_withdrawal_is_requested_from_the_operator_by_number(tmp_path: Pat
         assert [row.pair for row in await run(app, FindPairs(number))] == [details.records[0].pair]
 
 
+async def test_letter_gives_each_record_its_own_reason(tmp_path: Path) -> None:
+    register = Register()
+    async with clinic(tmp_path, remd=register.at(tmp_path)) as env:
+        register.connect(env)
+        for number in ("Фамилия", "Отчество"):
+            env.emias.put("result", record("result", document_id=number))
+            await deliver(env)
+            await sign_all(env, tmp_path)
+            await register.work("PATIENT_MPI_MISMATCH", number)
+        _, group = await only_letter(app_of(env, tmp_path))
+        reasons = {line.number: line.refused.rpartition(" ")[2] for line in group.lines}
+        assert reasons == {"Фамилия": "Фамилия", "Отчество": "Отчество"}
+
+
 @pytest.mark.parametrize(
     ("code", "asks"), [("PERSON_POST_IN_FRMR_MISMATCH", "remd_doctor"), ("VALIDATION_ERROR", "refused")]
 )

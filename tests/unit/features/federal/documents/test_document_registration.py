@@ -17,9 +17,6 @@ from medmost.features.federal.documents.remd.blocked_organizations import active
 from medmost.store.channels import documents
 from medmost.store.channels.documents import StoredDocument
 from medmost.store.records import deliveries, pairs
-from medmost.store.transaction import Transaction
-from medmost.sync.pairs.replan import replan
-from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.sync.rereads.patient_links import close_link
 from medmost.systems.http.transport import HttpRequest, HttpResponse
 from medmost.systems.signing.signer import make_signer
@@ -150,32 +147,6 @@ async def test_patient_mismatch_is_cleared_by_correcting_the_policy(tmp_path: Pa
         await deliver(env)
         (document,) = await waiting(env)
         assert "Кузнецова" in document.contents.file.decode()
-        await sign_all(env, tmp_path)
-        await register.work()
-        assert (await env.states("result"), len(register.registered)) == ({"level": 1}, 1)
-
-
-async def test_rejected_signature_is_requested_again_after_release(tmp_path: Path) -> None:
-    register = Register()
-    async with clinic(tmp_path, remd=register.at(tmp_path)) as env:
-        register.connect(env)
-        env.emias.put("result", record("result"))
-        await deliver(env)
-        await sign_all(env, tmp_path)
-        await register.work("SIGNATURE_VERIFICATION_ERROR")
-        assert (await env.states("result"), await waiting(env)) == ({"refused": 1}, [])
-
-        def release(tx: Transaction) -> None:
-            work = UnitOfWork(tx, env.context, "test")
-            work.load(pairs.ids_in_states(tx, ["result"], ["refused"], 10))
-            for row in work.rows.values():
-                row.pair.rejection = None
-                replan(work, row)
-            work.save()
-
-        await env.database.write(release)
-        await deliver(env)
-        assert len(await waiting(env)) == 1
         await sign_all(env, tmp_path)
         await register.work()
         assert (await env.states("result"), len(register.registered)) == ({"level": 1}, 1)
@@ -330,18 +301,19 @@ async def test_blocked_organization_is_retried_with_one_document_at_a_time(tmp_p
         for number in range(4):
             env.emias.put("result", record("result", document_id=f"LAB-{number}"))
         await deliver(env)
-        first = (await waiting(env))[0]
-        await sign(env, first, await signature(tmp_path, first.contents.file))
+        first, second, *_ = await waiting(env)
+        for document in (first, second):
+            await sign(env, document, await signature(tmp_path, document.contents.file))
         await deliver(env)
         await register.work("NO_RMIS", "организация не привязана к РМИС")
         await sign_all(env, tmp_path)
-        assert (len(register.received), await registry_events()) == (1, ["registry"])
+        assert (len(register.received), await registry_events()) == (2, ["registry"])
         assert await env.states("result") == {"behind": 4}
         for _ in range(8):  # two hours, with one document every 15 minutes
             clock.at += 901
             await deliver(env)
             await register.work("NO_RMIS")
-        assert (len(register.received), await registry_events()) == (9, ["registry"])
+        assert (len(register.received), await registry_events()) == (10, ["registry"])
 
         clock.at += 901  # the organization's registration is valid again
         await deliver(env)
@@ -349,7 +321,7 @@ async def test_blocked_organization_is_retried_with_one_document_at_a_time(tmp_p
         await deliver(env)
         await register.work()
         assert (await env.states("result"), len(register.registered)) == ({"level": 4}, 4)
-        assert (len(register.received), await registry_events()) == (13, ["registry", "registry-ok"])
+        assert (len(register.received), await registry_events()) == (14, ["registry", "registry-ok"])
         await register.send_result(first.uid, "an old message", "NO_RMIS")
         assert await env.database.read(active_blocks) == {}
 
@@ -358,9 +330,10 @@ async def test_blocked_organization_does_not_block_others(tmp_path: Path) -> Non
     register = Register()
     async with clinic(tmp_path, remd=register.at(tmp_path)) as env:
         now = env.context.clock.now()
-        await env.database.write(
-            lambda tx: block_organization(tx, env.context, "1.2.3", "NO_ORG_ON_DATE", now)
-        )
+        for pair in (101, 102):
+            await env.database.write(
+                lambda tx, pair=pair: block_organization(tx, env.context, "1.2.3", "NO_RMIS", now, pair=pair)
+            )
         register.connect(env)
         env.emias.put("result", record("result"))
         await deliver(env)

@@ -76,6 +76,24 @@ async def test_signed_file_is_registered_unchanged(tmp_path: Path) -> None:
         assert len(register.registered) == 2
 
 
+async def test_rejected_signature_is_fetched_again(tmp_path: Path) -> None:
+    register = Register()
+    emias = SignedFileSource()
+    clock = ManualClock()
+    async with clinic(tmp_path, clock=clock, remd=register.at(tmp_path), emias=emias) as env:
+        register.connect(env)
+        ref = env.emias.put("result", record("result"))
+        await deliver(env)
+        for code in ("SIGNATURE_VERIFICATION_ERROR", ""):
+            emias.files[ref] = await signed_document(env, tmp_path, ref, 1)
+            clock.at += 301
+            await deliver(env)
+            ((_, card),) = register.cards.values()
+            assert b64encode(emias.files[ref].by_doctor).decode() in card.all("data")
+            await register.work(code)
+        assert await env.states("result") == {"level": 1}
+
+
 async def test_signed_file_needs_no_confirmation_of_assumed_values(tmp_path: Path) -> None:
     register = Register()
     emias = SignedFileSource()

@@ -15,7 +15,8 @@ from cryptography.hazmat.primitives.serialization import Encoding
 from medmost.domain.errors import Fatal, Transient
 from medmost.domain.record import Side
 from medmost.features.federal.documents.remd import callbacks
-from medmost.features.federal.documents.remd.client import load_error_actions, parse_response
+from medmost.features.federal.documents.remd.client import parse_response
+from medmost.features.federal.documents.remd.error_table import load_error_actions
 from medmost.store.channels import documents
 from medmost.systems.signing.certificates import read_certificate
 from medmost.systems.soap.envelope import (

@@ -10,7 +10,7 @@ import pytest
 
 from medmost.domain.errors import Unusable
 from medmost.domain.record import Pair, Rejection, Side
-from medmost.features.federal.documents.remd.client import load_error_actions
+from medmost.features.federal.documents.remd.error_table import load_error_actions
 from medmost.features.records.pairs.error_texts import rejection_text
 from medmost.store import retention
 from medmost.sync.matching.link_checks import report_death

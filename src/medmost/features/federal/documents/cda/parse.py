@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from typing import Any, cast
 
 import msgspec
@@ -79,18 +79,22 @@ def without_contacts(file: bytes) -> bytes:
     return bytes(etree.tostring(root, method="c14n2", strip_text=True))
 
 
-def without_dictionary_labels(file: bytes) -> bytes:
-    """Return a document without the names and versions of its dictionaries, for comparing files."""
+def without_dictionary_labels(file: bytes, *, retained: Collection[str] = ()) -> bytes:
+    """Return a document without the names and versions of its dictionaries, for comparing files.
+
+    The dictionaries with the OIDs in `retained` keep them.
+    """
     root = _parse(file)
-    etree.strip_attributes(root, "codeSystemName", "codeSystemVersion")
+    for element in root.iter(etree.Element):
+        if element.get("codeSystem") not in retained:
+            element.attrib.pop("codeSystemName", None)
+            element.attrib.pop("codeSystemVersion", None)
     return bytes(etree.tostring(root))
 
 
-def without_dictionary_names(file: bytes) -> bytes:
-    """Return a document without the names of its dictionaries, for comparing files."""
-    root = _parse(file)
-    etree.strip_attributes(root, "codeSystemName")
-    return bytes(etree.tostring(root))
+def dictionary_oids(file: bytes) -> set[str]:
+    """Return the OIDs of the dictionaries that a document uses."""
+    return {element.get("codeSystem", "") for element in _parse(file).iterfind(".//*[@codeSystem]")}
 
 
 def organization_and_patient(file: bytes) -> tuple[str, str]:

@@ -16,15 +16,14 @@ from markupsafe import Markup
 from medmost.domain.errors import MedmostError, Refused, Transient
 from medmost.domain.record import Observation, Side
 from medmost.domain.states import DeliveryState, DocumentState, SendResult
-from medmost.domain.wait_reasons import WaitReason
-from medmost.features.federal.documents.remd.blocked_organizations import FIRST_PROBE_SECONDS
-from medmost.features.federal.documents.remd.client import (
-    ErrorAction,
-    RemdResponse,
-    normalize_id,
-    parse_response,
+from medmost.features.federal.documents.remd.client import RemdResponse, normalize_id, parse_response
+from medmost.features.federal.documents.remd.error_table import ErrorAction
+from medmost.features.federal.documents.remd.outcomes import (
+    WAITS,
+    as_observation,
+    can_serve_file,
+    store_response,
 )
-from medmost.features.federal.documents.remd.outcomes import as_observation, can_serve_file, store_response
 from medmost.features.federal.documents.remd.registration import (
     AppliedResult,
     RegistrationCounter,
@@ -261,14 +260,14 @@ def apply_result(
     ):
         return AppliedResult(False, [])
     was_registered = document.state is DocumentState.REGISTERED
-    document = store_response(tx, context, document, response)
+    document, response = store_response(tx, context, document, response)
     if document is None:
         return AppliedResult(False, [])
     if document.state is DocumentState.REGISTERED:
         applied = complete_write(tx, context, document, SendResult.OK, observation=as_observation(document))
         return applied._replace(registered=[]) if was_registered else applied
-    if response.what == "stopped":
-        return complete_write(tx, context, document, SendResult.UNREADY)
+    if response.what in WAITS:
+        return complete_write(tx, context, document, SendResult.UNREADY, unready=WAITS[response.what])
     result = SendResult.REFUSED if isinstance(response.error, Refused) else SendResult.WAIT
     return complete_write(tx, context, document, result, error=response.error)
 
@@ -277,7 +276,9 @@ def _document_for_message(tx: Transaction, context: Context, message_id: str) ->
     """Return the document that was sent in a message, for results that contain only the message ID."""
     id_ = document_id_from_message(message_id)
     document = documents.by_id(tx, context.cipher, id_) if id_ is not None else None
-    return document if document is not None and document.contents.message == message_id else None
+    if document is None or message_id not in (document.contents.message, *document.contents.earlier_messages):
+        return None
+    return document
 
 
 def complete_write(
@@ -288,6 +289,7 @@ def complete_write(
     *,
     observation: Observation | None = None,
     error: Transient | Refused | None = None,
+    unready: Unready | None = None,
 ) -> AppliedResult:
     """Complete a document's write as if its request had just received this response.
 
@@ -325,7 +327,6 @@ def complete_write(
         correlation=delivery.correlation if delivery else "",
         first_at=delivery.first_at if delivery else context.clock.now(),
     )
-    unready = Unready(WaitReason.ORGANIZATION, FIRST_PROBE_SECONDS) if what is SendResult.UNREADY else None
     outcome = Outcome(request=request, result=what, observation=observation, error=error, unready=unready)
     due_sides = apply_results(tx, context, [outcome])
     return AppliedResult(Side.GOSUSLUGI in due_sides, [outcome] if what is SendResult.OK else [])

@@ -8,14 +8,11 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import csv
 import re
 import time
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping, Sequence
 from datetime import UTC, datetime
-from functools import lru_cache
-from pathlib import Path
-from typing import Final, Literal
+from typing import Final
 from uuid import UUID, uuid4
 
 import msgspec
@@ -26,13 +23,14 @@ from medmost.domain.errors import Refused, Transient
 from medmost.domain.traffic.rate_limits import CallWindow
 from medmost.domain.values.moscow_time import MOSCOW
 from medmost.features.federal.documents.cda.parse import DocumentCard, card_values, organization_and_patient
+from medmost.features.federal.documents.remd import error_table
+from medmost.features.federal.documents.remd.error_table import ErrorAction, Verdict
 from medmost.systems import error_mapping
 from medmost.systems.http.pacing import current_caller
 from medmost.systems.settings import RemdSettings
 from medmost.systems.signing.signer import Signer
 from medmost.systems.soap.client import REMD, SoapClient
 from medmost.systems.soap.envelope import (
-    BUILTIN_TEMPLATES_DIR,
     CONTENT_TYPES,
     Addressing,
     SoapMessage,
@@ -41,14 +39,9 @@ from medmost.systems.soap.envelope import (
     text_of,
 )
 from medmost.systems.soap.failures import UnknownMethod, checked_message
+from medmost.translation import Message, verbatim
 from medmost.translation import gettext as _
-from medmost.translation import verbatim
 
-ERRORS: Final = "remd-errors.csv"
-"""The file that maps each РЭМД error code to an action.
-
-A file with this name in the `templates/` configuration directory overrides the built-in file.
-"""
 RETRY_DELAY_SECONDS: Final = 60.0
 """Seconds before a document is resent after a temporary failure in РЭМД."""
 DAY: Final = 86_400.0
@@ -57,51 +50,14 @@ MAX_RATE_LIMIT_WAIT_SECONDS: Final = 5.0
 _REGISTER: Final = "registerDocument"
 _NOT_FOUND_CODE: Final = "REGISTRY_ITEM_NOT_FOUND"
 """The error code that РЭМД returns for a search without results."""
-_NOT_ATTACHED: Final = re.compile(r"не\s+привязана\s+к\s+РМИС", re.IGNORECASE)
-"""РЭМД reports an organization that is not attached to its system under the generic `VALIDATION_ERROR`."""
 _NO_SUCH_METHOD: Final = re.compile(
     r"no such (method|operation)|not (implemented|supported)|не (поддерживается|реализован)", re.IGNORECASE
 )
 """Some servers report a missing method as their own fault."""
 _EMDR_ID = re.compile(r"\b\d+(?:\.\d+){3,4}\b")
-BAD_SIGNATURE: Final = "MM-REMD-SIGNATURE"
-OTHER_PATIENT: Final = "MM-REMD-PATIENT"
-_CODE_BY_CATEGORY: Final = {
-    "patient": OTHER_PATIENT,
-    "doctor": "MM-REMD-DOCTOR",
-    "signature": BAD_SIGNATURE,
-    "organization": "MM-REMD-ORGANIZATION",
-    "department": "MM-REMD-ORGANIZATION",
-    "content": "MM-REMD-CONTENT",
-    "dictionary": "MM-REMD-CONTENT",
-}
-NUMBER_TAKEN: Final = "MM-REMD-VERSION"
-_FALLBACK_CODE: Final = "MM-REMD-OTHER"
-
-
-class ErrorAction(msgspec.Struct, frozen=True):
-    """The action for a РЭМД error code.
-
-    `next` is `done`, `ignore`, `later`, `version`, or the category of the problem that a user must fix. The
-    category `organization` affects all documents of the organization.
-    """
-
-    next: str
-    ru: str
-    en: str
-
-
-_BEFORE_DETAIL: Final = ". РЭМД: "
-_NO_REASON_ADVICE: Final = ErrorAction("", *_("REMD rejected the request without a reason"))
-_UNRECOGNIZED_ADVICE: Final = ErrorAction(
-    "",
-    *_(
-        "medmost did not recognize the response from REMD, so the document may be registered. Compare the "
-        "element names with “REMD assumptions” in the manual"
-    ),
-)
 _MAX_REPORTED_ELEMENTS: Final = 20
-_UNKNOWN_CODE_ADVICE: Final = ErrorAction("", *_("REMD returned an unknown code"))
+_PRECEDENCE: Final = ("registered", "stopped", "refused", "returned", "later")
+"""The verdicts of errors. The first one that a response has applies to the document."""
 
 
 class Search(msgspec.Struct, frozen=True, kw_only=True):
@@ -114,16 +70,14 @@ class Search(msgspec.Struct, frozen=True, kw_only=True):
     snils: str = ""  # the patient's СНИЛС (11 digits), or empty for all patients
 
 
-_SEARCH_REJECTED_ADVICE: Final = ErrorAction("", *_("REMD rejected the document search"))
-
-
 class RemdResponse(msgspec.Struct, frozen=True):
-    """The response from РЭМД about a document."""
+    """The response from РЭМД about a document. `categories` has the categories of all its errors."""
 
-    what: Literal["taken", "registered", "later", "refused", "stopped"]
-    """`stopped` means that РЭМД rejects all documents of the organization."""
+    what: Verdict
+    """After `returned`, the doctor must sign a new file. After `stopped`, the organization is at fault."""
     emdr_id: str = ""
     error: Transient | Refused | None = None
+    categories: frozenset[str] = frozenset()
 
 
 def normalize_id(text: str) -> str:
@@ -132,25 +86,6 @@ def normalize_id(text: str) -> str:
         return str(UUID(text.strip().lower()))
     except ValueError:
         return text
-
-
-def load_error_actions(own: Path | None = None) -> dict[str, ErrorAction]:
-    """Load the error code table. A file in the directory `own` overrides the built-in table."""
-    file = own / ERRORS if own is not None and (own / ERRORS).is_file() else BUILTIN_TEMPLATES_DIR / ERRORS
-    with file.open(encoding="utf-8-sig", newline="") as rows:
-        return {row["code"]: ErrorAction(row["next"], row["ru"], row["en"]) for row in csv.DictReader(rows)}
-
-
-def advice_in(reason: str, own: Path) -> str:
-    """Return medmost's advice from the start of a rejection's reason, without the text from РЭМД."""
-    advice = reason.partition(_BEFORE_DETAIL)[0]
-    return advice if advice in _advice_texts(own) else ""
-
-
-@lru_cache(1)
-def _advice_texts(own: Path) -> frozenset[str]:
-    general = (_UNKNOWN_CODE_ADVICE, _SEARCH_REJECTED_ADVICE, _NO_REASON_ADVICE, _UNRECOGNIZED_ADVICE)
-    return frozenset(action.ru for action in (*load_error_actions(own).values(), *general))
 
 
 class RemdClient:
@@ -206,15 +141,13 @@ class RemdClient:
         with contextlib.suppress(UnknownMethod):
             message = await self._request("searchRegistryItem", body, str(uuid4()), now, longest)
         if message is None or message.name == "Fault":
-            raise _rejection(_FALLBACK_CODE, "", _SEARCH_REJECTED_ADVICE)
+            raise _rejection(error_table.SEARCH_REJECTED)
         numbers = {
             normalize_id(text_of(item, "localUid")): text_of(item, "emdrId") for item in _matches(message)
         }
         if numbers or message.text("status") == "success" or _NOT_FOUND_CODE in message.all("code"):
             return numbers
-        raise parse_response(message, self._advice).error or _rejection(
-            _FALLBACK_CODE, "", _SEARCH_REJECTED_ADVICE
-        )
+        raise parse_response(message, self._advice).error or _rejection(error_table.SEARCH_REJECTED)
 
     async def find_document(self, card: DocumentCard, since: float, now: float) -> RemdResponse | None:
         """Search РЭМД for a document, and return None if it is not there. Raise the errors of `search`."""
@@ -311,47 +244,44 @@ def parse_response(message: SoapMessage, advice: Mapping[str, ErrorAction]) -> R
     # The values are omitted, because they can be personal data.
     names = dict.fromkeys(etree.QName(element).localname for element in message.element.iter(etree.Element))
     outline = ", ".join(list(names)[:_MAX_REPORTED_ELEMENTS])
-    return RemdResponse("refused", error=_rejection(_FALLBACK_CODE, outline, _UNRECOGNIZED_ADVICE))
+    return RemdResponse("refused", error=_rejection(error_table.UNRECOGNIZED, detail=outline))
 
 
-def _classify_errors(errors: Iterable[tuple[str, str]], advice: Mapping[str, ErrorAction]) -> RemdResponse:
-    """Classify a list of errors by the most severe code. Permanent errors outrank temporary errors."""
-    transient = None
-    rejected: RemdResponse | None = None
-    for code, detail in errors:
-        action = advice.get("NO_RMIS" if _NOT_ATTACHED.search(detail) else code, _UNKNOWN_CODE_ADVICE)
-        if action.next == "done":  # the UID is derived from the contents, so this is the same document
-            number = _EMDR_ID.search(detail)
-            return RemdResponse("registered", number.group() if number is not None else "")
-        if action.next == "later":
-            error = Transient(
-                "MM-REMD-LATER",
-                verbatim("РЭМД: {action} ({code})").format(action=action, code=code),
-                retry_after=RETRY_DELAY_SECONDS,
-                arrived=False,
-            )
-            transient = error_mapping.explained(error, code, detail)
-        elif action.next == "version":
-            transient = Transient(
-                NUMBER_TAKEN,
-                verbatim("РЭМД: {action} ({code})").format(action=action, code=code),
-                retry_after=1.0,
-                arrived=False,
-            )
-        elif action.next == "organization":
-            return RemdResponse("stopped", error=_rejection(code, detail, action))
-        elif action.next != "ignore" and rejected is None:
-            rejected = RemdResponse("refused", error=_rejection(code, detail, action))
-    if rejected is not None:
-        return rejected
-    if transient is not None:
-        return RemdResponse("refused" if transient.code == NUMBER_TAKEN else "later", error=transient)
-    return RemdResponse("refused", error=_rejection(_FALLBACK_CODE, "", _NO_REASON_ADVICE))
-
-
-def _rejection(code: str, detail: str, advice: ErrorAction) -> Refused:
-    reason = f"{advice.ru}{_BEFORE_DETAIL}{detail}" if detail else advice.ru
-    local_code = _CODE_BY_CATEGORY.get(advice.next, _FALLBACK_CODE)
-    return Refused(
-        local_code, verbatim("{advice} ({code})").format(advice=advice, code=code), said=code, reason=reason
+def _classify_errors(errors: Sequence[tuple[str, str]], advice: Mapping[str, ErrorAction]) -> RemdResponse:
+    """Classify a response by its most severe error. The reason of a rejection has the other errors too."""
+    actions = {error: error_table.action_for(advice, *error) for error in errors}
+    ranked = sorted(
+        (error for error, action in actions.items() if action.category.verdict in _PRECEDENCE),
+        key=lambda error: _PRECEDENCE.index(actions[error].category.verdict),
     )
+    if not ranked:
+        return RemdResponse("refused", error=_rejection(error_table.NO_REASON))
+    code, detail = ranked[0]
+    action = actions[code, detail]
+    verdict = action.category.verdict
+    if verdict == "registered":  # the UID is derived from the contents, so this is the same document
+        number = _EMDR_ID.search(detail)
+        return RemdResponse("registered", number.group() if number is not None else "")
+    if verdict == "later":
+        text = verbatim("РЭМД: {action} ({code})").format(action=action, code=code)
+        return postponed(text, code, detail)
+    details = [detail, *(": ".join(filter(None, error)) for error in ranked[1:])]
+    rejection = _rejection(action, code, "; ".join(filter(None, details)))
+    return RemdResponse(verdict, error=rejection, categories=frozenset(actions[item].next for item in ranked))
+
+
+def postponed(message: Message, code: str, detail: str) -> RemdResponse:
+    """Return the response after which the same document is sent again."""
+    error = Transient("MM-REMD-LATER", message, retry_after=RETRY_DELAY_SECONDS, arrived=False)
+    return RemdResponse("later", error=error_mapping.explained(error, code, detail))
+
+
+def _rejection(advice: ErrorAction, code: str = error_table.OTHER, detail: str = "") -> Refused:
+    """Return a rejection whose stored code shows who must act. If that is not `code`, the reason has it."""
+    said = code
+    reason = f"{advice.ru}{error_table.BEFORE_DETAIL}{detail}" if detail else advice.ru
+    if error_table.administrator_code(code) != advice.administrator_code:
+        said = advice.administrator_code or error_table.CONTENT
+        reason = f"{code}: {reason}" if code else reason
+    message = verbatim("{advice} ({code})").format(advice=advice, code=code)
+    return Refused(advice.category.code, message, said=said, reason=reason)

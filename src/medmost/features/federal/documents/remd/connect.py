@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from medmost.app import TEMPLATES_DIR, soap_client
 from medmost.config import Config
-from medmost.features.federal.documents.remd.client import RemdClient, load_error_actions
+from medmost.features.federal.documents.remd.client import RemdClient
+from medmost.features.federal.documents.remd.error_table import load_error_actions
 from medmost.systems.signing.signer import signer_from_settings
 from medmost.systems.soap.client import REMD
 from medmost.systems.soap.envelope import Templates

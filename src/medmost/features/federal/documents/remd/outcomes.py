@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator
 from functools import partial
+from typing import Final, NamedTuple
 
 import msgspec
 
@@ -17,14 +18,11 @@ from medmost.domain.merge import changed
 from medmost.domain.record import Observation, Side
 from medmost.domain.states import DocumentState
 from medmost.domain.summaries import is_cancelled
+from medmost.domain.wait_reasons import WaitReason
 from medmost.features.federal.documents.cda.parse import organization_and_patient
 from medmost.features.federal.documents.remd import blocked_organizations
-from medmost.features.federal.documents.remd.client import (
-    BAD_SIGNATURE,
-    NUMBER_TAKEN,
-    OTHER_PATIENT,
-    RemdResponse,
-)
+from medmost.features.federal.documents.remd.client import RemdResponse, postponed
+from medmost.features.federal.documents.remd.error_table import CATEGORIES
 from medmost.store.channels import documents, policy_checks
 from medmost.store.channels.documents import StoredDocument
 from medmost.store.controls import result_review
@@ -36,15 +34,33 @@ from medmost.sync.pairs.authorization import Access, authorize, served_visibilit
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.disclosures import discloses_note, has_unreviewed_note, may_repeat_note
 from medmost.sync.pairs.working_set import WorkingSet
-from medmost.systems.contract import Page, Write
+from medmost.systems.contract import Page, Unready, Write
+from medmost.translation import Message
 
 PAGE = 500
+MAX_RETURNS: Final = 2
+"""How often an unchanged record returns to its doctor. The next such rejection opens a task instead."""
+MAX_EARLIER_MESSAGES: Final = 50
+WAITS: Final = {
+    "returned": Unready(WaitReason.SIGNATURE, 1.0),  # the next attempt generates the new file
+    "stopped": Unready(WaitReason.ORGANIZATION, blocked_organizations.FIRST_PROBE_SECONDS),
+}
+"""The verdicts after which a delivery waits for a user."""
+_VERSION_ERRORS: Final = frozenset({"version", "forbidden_version"})
 _STATES = {
     "registered": DocumentState.REGISTERED,
     "later": DocumentState.SIGNED,
     "stopped": DocumentState.SIGNED,
+    "returned": DocumentState.REFUSED,
     "refused": DocumentState.REFUSED,
 }
+
+
+class StoredResponse(NamedTuple):
+    """A document after a response, or None if it was deleted, and the response as it was applied."""
+
+    document: StoredDocument | None
+    response: RemdResponse
 
 
 def mark_sent(
@@ -54,7 +70,15 @@ def mark_sent(
 
     `write` is the write that this document delivers, or None if an earlier document is only being resent.
     """
-    contents = msgspec.structs.replace(document.contents, message=message, taken=False)
+    earlier = filter(None, (*document.contents.earlier_messages, document.contents.message))
+    contents = msgspec.structs.replace(
+        document.contents,
+        message=message,
+        earlier_messages=tuple(earlier)[-MAX_EARLIER_MESSAGES:],
+        is_repeated=document.state is DocumentState.SENT,
+        taken=False,
+        is_version_forbidden=False,
+    )
     if write is not None:
         versions = documents.of_pair(tx, context.cipher, document.pair)
         origin = write.origin or next(
@@ -83,43 +107,94 @@ def unmark_sent(tx: Transaction, context: Context, document: StoredDocument) -> 
 
 def store_response(
     tx: Transaction, context: Context, document: StoredDocument, response: RemdResponse
-) -> StoredDocument | None:
-    """Store a response from РЭМД and return the updated document, or None if it was deleted.
+) -> StoredResponse:
+    """Store a response from РЭМД.
 
     Registration is final. A later response can only add a missing registry number.
     """
     current = documents.by_id(tx, context.cipher, document.id)
     if current is None:
-        return None
+        return StoredResponse(None, response)
     if current.state is DocumentState.REGISTERED:
         if not current.contents.emdr_id and response.emdr_id:
             numbered = msgspec.structs.replace(current.contents, emdr_id=response.emdr_id)
             current = msgspec.structs.replace(current, contents=numbered)
             documents.save(tx, context.cipher, current)
-        return current
-    organization, _ = organization_and_patient(current.contents.file)
-    if response.what == "registered":
-        blocked_organizations.unblock_organization(tx, context, organization, current.changed_at)
-    elif response.what == "stopped" and isinstance(response.error, Refused):
-        blocked_organizations.block_organization(
-            tx, context, organization, response.error.said, current.changed_at
-        )
+        return StoredResponse(current, RemdResponse("registered", current.contents.emdr_id))
     if response.what == "taken":
         contents = msgspec.structs.replace(current.contents, taken=True)
-        return _transition(tx, context, current, current.state, contents)
-    reason = "" if response.error is None else getattr(response.error, "reason", response.error.ru)
-    contents = msgspec.structs.replace(current.contents, emdr_id=response.emdr_id, rejection=reason)
-    if response.error is not None and response.error.code == BAD_SIGNATURE:
-        contents = msgspec.structs.replace(contents, by_doctor=None, by_organization=None)
-    if response.error is not None and response.error.code == NUMBER_TAKEN:
-        contents = msgspec.structs.replace(contents, number_taken=True)
-    if response.error is not None and response.error.code == OTHER_PATIENT and current.patient is not None:
+        return StoredResponse(_transition(tx, context, current, current.state, contents), response)
+    response = _reconsider(tx, current, response)
+    if response.what == "registered":
+        organization, _ = organization_and_patient(current.contents.file)
+        blocked_organizations.unblock_organization(tx, context, organization, current.changed_at)
+        if current.state is not DocumentState.SENT:
+            _delete_replacements(tx, context, current)
+    elif response.what == "stopped" and isinstance(response.error, Refused):
+        organization, _ = organization_and_patient(current.contents.file)
+        blocked_organizations.block_organization(
+            tx, context, organization, response.error.said, current.changed_at, pair=current.pair
+        )
+    if "patient" in response.categories and current.patient is not None:
         policy_checks.expedite_patient(tx, current.patient)
+    contents = _after_verdict(current.contents, response, context.clock.now())
     updated = _transition(tx, context, current, _STATES[response.what], contents)
-    entry = {"act": f"document.{response.what}", "document": document.id}
+    act = "refused" if response.what == "returned" else response.what
+    entry = {"act": f"document.{act}", "document": document.id}
     journal.append(tx, context.writer, updated.changed_at, entry, [document.pair])
     _resume_review(tx, context, document)
-    return updated
+    return StoredResponse(updated, response)
+
+
+def _reconsider(tx: Transaction, document: StoredDocument, response: RemdResponse) -> RemdResponse:
+    """Return the response with the verdict that follows from the document's earlier attempts."""
+    contents = document.contents
+    error = response.error
+    if not isinstance(error, Refused):
+        return response
+    # The earlier message may have taken the number. If so, РЭМД reports the next one as a duplicate.
+    if contents.is_repeated and response.categories & _VERSION_ERRORS:
+        return postponed(Message.of(error), error.said, error.reason)
+    is_endless = response.what == "returned" and contents.returns >= MAX_RETURNS
+    is_odd = response.what == "stopped" and blocked_organizations.has_accepted_others(
+        tx, organization_and_patient(contents.file)[0], since=contents.stopped_at, until=document.changed_at
+    )
+    return msgspec.structs.replace(response, what="refused") if is_endless or is_odd else response
+
+
+def _after_verdict(
+    contents: documents.DocumentContents, response: RemdResponse, now: float
+) -> documents.DocumentContents:
+    """Return a document's contents with the effects of all errors in a response."""
+    error = response.error
+    discarded = {CATEGORIES[name].discards for name in response.categories if name in CATEGORIES}
+    # A stopped document is sent again as it is, so its other errors take effect when they recur.
+    categories = frozenset() if response.what == "stopped" else response.categories
+    is_doctor_rejected = "both" in discarded and response.what != "stopped"
+    return msgspec.structs.replace(
+        contents,
+        emdr_id=response.emdr_id,
+        rejection="" if error is None else getattr(error, "reason", error.ru),
+        by_doctor=None if is_doctor_rejected else contents.by_doctor,
+        by_organization=None if any(discarded) else contents.by_organization,
+        needs_dictionary="dictionary" in categories,
+        number_taken="version" in categories,
+        is_version_forbidden="forbidden_version" in categories,
+        returns=contents.returns + (response.what == "returned"),
+        stopped_at=contents.stopped_at or (now if response.what == "stopped" else 0.0),
+    )
+
+
+def _delete_replacements(tx: Transaction, context: Context, document: StoredDocument) -> None:
+    """Delete the unsent files that stand in for a document which РЭМД has registered after all."""
+    replacements = [
+        other.id
+        for other in documents.of_pair(tx, context.cipher, document.pair)
+        if other.id != document.id
+        and other.state in (DocumentState.UNSIGNED, DocumentState.SIGNED)
+        and (other.version <= document.version or other.made_from == document.made_from)
+    ]
+    documents.delete(tx, replacements)
 
 
 def _resume_review(tx: Transaction, context: Context, document: StoredDocument) -> None:

@@ -10,7 +10,7 @@ from pathlib import Path
 import aiohttp
 from tools.ports import free_port
 
-from support.e2e.processes import SYSTEMS, Process, Systems, command, wait_until_ready
+from support.e2e.processes import SYSTEMS, Process, Systems, command, until, wait_until_ready
 
 ORGANIZATION = {"name": "ГБУЗ «Городская поликлиника № 5 ДЗМ»", "ogrn": "1027700132195", "inn": "7707083893"}
 OPERATOR = "ГБУЗ «Городская поликлиника № 5 ДЗМ», Москва, ул. Примерная, д. 1"
@@ -18,7 +18,7 @@ OPERATOR = "ГБУЗ «Городская поликлиника № 5 ДЗМ»,
 
 @asynccontextmanager
 async def empty_simulator(
-    folder: Path, *, people: int = 40, seed: int = 1, arguments: Iterable[str] = ()
+    folder: Path, *, people: int = 40, seed: int = 1, arguments: Iterable[str] = (), route: str = "exchange"
 ) -> AsyncIterator[Systems]:
     """Start the simulator without registered clients, and run `medmost init` for `folder`/medmost."""
     config = folder / "medmost"
@@ -44,11 +44,22 @@ async def empty_simulator(
             await process.start()
             for name in SYSTEMS:
                 await wait_until_ready(f"{urls[name]}/health", process)
-            result = await command(systems, "init", str(config))
+            if route == "federal":
+                await wait_for_rehearsal_files(process)
+            result = await command(systems, "init", str(config), "--route", route)
             assert result.code == 0, str(result)
             yield systems
         finally:
             await process.stop()
+
+
+async def wait_for_rehearsal_files(simulator: Process) -> None:
+    """Wait until `medmost-stand --route federal` has named its files, which it writes after it listens."""
+
+    async def are_named() -> bool:
+        return "answers.toml" in simulator.log.read_text(errors="replace")
+
+    await until(are_named, "the rehearsal's files")
 
 
 async def representative(systems: Systems) -> dict[str, str]:

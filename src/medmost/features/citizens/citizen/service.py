@@ -84,7 +84,7 @@ class CitizenService:
 
     `console` is the console's public URL, and `portal` is the only origin to which a citizen may be
     redirected back. `sync_status` returns the synchronization status. `lists_children` is false if the
-    sign-in cannot name a citizen's children.
+    sign-in cannot name a citizen's children, and `has_sign_in` is false if none is configured.
     """
 
     def __init__(
@@ -96,6 +96,7 @@ class CitizenService:
         console: str,
         portal: str,
         terms: Terms,
+        has_sign_in: bool = True,
         lists_children: bool = True,
     ) -> None:
         self._engine = engine
@@ -107,6 +108,7 @@ class CitizenService:
         self._portal = _origin(portal)
         self.portal_url = portal
         self.terms = terms
+        self.has_sign_in = has_sign_in
         self.lists_children = lists_children
         self.mappings = engine.context.mappings
         self.home_url = console + "/link"

@@ -23,6 +23,9 @@ _CHILD_SCOPES: Final = ("kid_fullname", "kid_birthdate", "kid_medical_doc")
 
 async def check_sign_in(app: App) -> list[CheckFinding]:
     """Return a warning for each reason why citizens cannot sign in or act for their children."""
+    if not app.has_citizen_sign_in:
+        message = _("No ESIA gateway: citizens give their consent on paper")
+        return [general_finding("MM-CHECK-SIGN-IN", message)]
     has_gateway = bool(app.config.citizen_openid.issuer)
     message = _("citizens' sign-in: {reason}")
     advice = (

@@ -25,7 +25,7 @@ from stand.harness import RunningSimulator as InProcess
 from stand.harness import running_simulator
 from support.e2e import prefork
 from support.e2e.empty_simulator import OPERATOR, ORGANIZATION, answers_file, empty_simulator
-from support.e2e.processes import KINDS, Systems, command, until
+from support.e2e.processes import KINDS, Systems, command, medmost, until
 
 pytestmark = pytest.mark.slow
 
@@ -174,6 +174,17 @@ async def test_certificate_for_another_key_is_rejected(registration: Registratio
             registration.answers | {"gosuslugi.certificate": other_certificate},
         )
     assert "не на ключ" in raised.value.ru
+
+
+async def test_federal_route_without_a_gateway_sends_no_citizen_to_esia(tmp_path: Path) -> None:
+    arguments = ["--route", "federal", "--folder", str(tmp_path / "stand")]
+    async with empty_simulator(tmp_path, people=10, arguments=arguments, route="federal") as systems:
+        answers = ["--answers", str(tmp_path / "stand/answers.toml"), "--set", "citizen_openid.issuer=none"]
+        await run_access(systems, *answers, "--register", code=0)
+        findings = (await command(systems, "check", "--json")).json()["findings"]
+        assert [row["severity"] for row in findings if row["code"] == "MM-CHECK-SIGN-IN"] == ["ok"]
+        async with medmost(systems) as service:
+            assert "только на бумаге" in await service.get("/link/login")
 
 
 # ---------------------------------------------------------------- interactive use

@@ -177,6 +177,9 @@ class RemdChannel:
         self, document: StoredDocument, write: Write
     ) -> Observation | Accepted | Unready:
         """Add the organization's signature to a document that the doctor has signed, and submit it."""
+        # A signature that is made before the wait would outlast the replacement of a rejected certificate.
+        if document.state is not DocumentState.SENT and (wait := await self._wait_for_organization(document)):
+            return wait
         if document.contents.by_organization is None:
             signature = await self._signer.sign_cms(document.contents.file)
             document = await self._database.write(
@@ -190,6 +193,19 @@ class RemdChannel:
         if self._registration is None:
             return Unready(WaitReason.REGISTRY)
         return await self._submit(self._registration, document, write)
+
+    async def _wait_for_organization(self, document: StoredDocument) -> Unready | None:
+        """Return the wait of a document whose organization is blocked, or None if it may be sent now."""
+        if not await self._database.read(blocked_organizations.active_blocks):
+            return None
+        reserve_attempt = partial(
+            blocked_organizations.reserve_probe,
+            organization=organization_and_patient(document.contents.file)[0],
+            now=self._context.clock.now(),
+            was_rejected=bool(document.contents.stopped_at),
+        )
+        wait_seconds = await self._database.write(reserve_attempt)
+        return Unready(WaitReason.ORGANIZATION, wait_seconds) if wait_seconds else None
 
     async def compare_with_register(self, kind: str) -> list[RegistryDifference]:
         """Return the documents that РЭМД has lost, and those that it has but medmost did not send."""
@@ -233,16 +249,8 @@ class RemdChannel:
             return _wait_for_registry(remaining_seconds, outdated=outdated)
         response = await registration.find_document(document) if unconfirmed else None
         if response is None:
-            reserve_attempt = partial(
-                blocked_organizations.reserve_probe,
-                organization=organization_and_patient(document.contents.file)[0],
-                now=self._context.clock.now(),
-                was_rejected=bool(document.contents.stopped_at),
-            )
-            if await self._database.read(blocked_organizations.active_blocks) and (
-                wait_seconds := await self._database.write(reserve_attempt)
-            ):
-                return Unready(WaitReason.ORGANIZATION, wait_seconds)
+            if unconfirmed and (wait := await self._wait_for_organization(document)):
+                return wait
             response = await registration.submit_document(document, None if outdated else write)
         record_response = partial(
             outcomes.store_response, context=self._context, document=document, response=response

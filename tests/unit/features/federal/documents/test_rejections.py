@@ -181,9 +181,9 @@ async def test_bad_certificate_of_the_organization_is_an_incident(site: Site) ->
     assert (status.healthy, _channel_connection(status, "remd", "en").works) == (False, False)
     assert [concern.code for concern in concerns(status, [], "en", {})] == ["MM-REMD-CERTIFICATE"]
     signed = await site.env.database.read(
-        lambda tx: documents.in_state(tx, site.env.context.cipher, DocumentState.SIGNED, 2)
+        lambda tx: documents.in_state(tx, site.env.context.cipher, DocumentState.SIGNED, 10)
     )
-    assert [document.contents.by_organization for document in signed] == [None, None]
+    assert [document.contents.by_organization for document in signed] == [None] * 3  # for a new certificate
     for _ in range(2):
         await site.advance()
         await site.register.work()

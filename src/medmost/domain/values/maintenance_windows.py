@@ -69,6 +69,20 @@ def parse(text: str) -> Window | None:
         return None
 
 
+def next_start(windows: Sequence[Window], after: float) -> float | None:
+    """Return the Unix time at which the next of these windows starts, or None if all are over."""
+    today = datetime.fromtimestamp(after, MOSCOW).date()
+    days = {today + timedelta(days=offset) for offset in range(len(DAYS) + 1)}
+    days |= {window.day for window in windows if isinstance(window.day, date)}
+    starts = (
+        datetime(day.year, day.month, day.day, tzinfo=MOSCOW).timestamp() + 60 * window.start
+        for window in windows
+        for day in days
+        if window.day in (None, day.weekday(), day)
+    )
+    return min((start for start in starts if start >= after), default=None)
+
+
 def seconds_within(windows: Sequence[Window], since: float, until: float) -> float:
     """Return how much of a period between two Unix times is inside any of the windows."""
     seconds = 0.0

@@ -260,6 +260,13 @@ NOTIFICATIONS: Final = {
             "What to do: check the API key, secret, signature and certificate with `medmost check`."
         ),
     ),
+    "open": (
+        NotificationText("incidents that are still open: {count}"),
+        NotificationText(
+            "These incidents began while you were off duty or notifications were delayed.\n{list}\n"
+            "What to do: open “Notifications” in the console, which lists all of them."
+        ),
+    ),
     "trial": (
         NotificationText("medmost: test notification"),
         NotificationText("This is a test. Notifications from medmost reach you, and no action is needed."),

@@ -9,7 +9,8 @@ import asyncio
 import re
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import AbstractContextManager
-from datetime import datetime, timedelta
+from datetime import UTC, datetime, timedelta
+from itertools import product
 from types import MappingProxyType
 from typing import Final
 
@@ -33,6 +34,7 @@ from medmost.features.daily_work.notifications.rules import (
     unacknowledged,
 )
 from medmost.features.daily_work.notifications.sender import apprise_send, recipients
+from medmost.features.daily_work.notifications.shifts import is_suspended, next_duty, summarize_delayed
 from medmost.features.daily_work.notifications.silences import (
     NO_PREFERENCES,
     ConsoleContact,
@@ -51,6 +53,7 @@ from medmost.i18n.names import Lang, Titles
 QUIET_HOURS_STEP: Final = timedelta(minutes=5)
 """The step used to search for the end of quiet hours. Postponed notifications are at most this late."""
 MAX_QUIET_HOURS: Final = timedelta(days=1)
+_EPOCH: Final = datetime.fromtimestamp(0, UTC)
 
 
 def post(
@@ -62,25 +65,21 @@ def post(
 ) -> NotifierState:
     """Return the state with the notification queued for every address of every matching contact.
 
-    If a silence applies, the notification is postponed. It is canceled if the incident ends in the meantime.
+    It is postponed by a silence or until the contact's shift, and canceled if the incident ends meanwhile.
     """
     already_notified = state.notified.get(notification.incident, ())
-    recipient_ids = [
-        number
+    send_times = {
+        number: at
         for number, person in recipients.items()
         if _should_notify(person, number, notification, already_notified)
-    ]
-    silenced_until = _silenced_until(notification, silences)
+        and (at := _send_time(person, notification, night, silences))
+    }
+    delayed = {number for number in send_times if _is_cancelable(recipients[number], notification, silences)}
     pending = [
         QueuedNotification(
-            notification=notification,
-            to=(number, url_index),
-            not_before=max(
-                _send_time(recipients[number], notification, night), silenced_until or notification.at
-            ),
-            waits=_is_cancelable(recipients[number], notification, silenced_until),
+            notification=notification, to=(number, url_index), not_before=at, waits=number in delayed
         )
-        for number in recipient_ids
+        for number, at in send_times.items()
         for url_index in range(len(recipients[number].urls))
     ]
     notified_by_incident = {
@@ -89,14 +88,7 @@ def post(
     # Contacts with a cancelable notification are added when it is delivered.
     if notification.incident and not notification.over:
         notified_by_incident[notification.incident] = tuple(
-            {
-                *already_notified,
-                *(
-                    number
-                    for number in recipient_ids
-                    if not _is_cancelable(recipients[number], notification, silenced_until)
-                ),
-            }
+            {*already_notified, *(send_times.keys() - delayed)}
         )
     return msgspec.structs.replace(state, outbox=(*state.outbox, *pending), notified=notified_by_incident)
 
@@ -115,25 +107,22 @@ def reschedule(
     silences: Sequence[SilenceRule],
     now: datetime,
 ) -> NotifierState:
-    """Return the state without the queues of removed contacts, and without the delays of ended silences."""
+    """Return the state without the queues of removed contacts, and with the current silences and shifts."""
 
     def current(entry: QueuedNotification) -> QueuedNotification:
         if not entry.waits or entry.attempts or entry.not_before <= now:
             return entry
-        notification = entry.notification
-        due = max(
-            _send_time(recipients[entry.to[0]], notification, night),
-            _silenced_until(notification, silences) or notification.at,
-        )
-        return msgspec.structs.replace(entry, not_before=due) if due < entry.not_before else entry
+        due = _send_time(recipients[entry.to[0]], entry.notification, night, silences, now)
+        return msgspec.structs.replace(entry, not_before=due or entry.not_before)
 
     outbox = tuple(current(entry) for entry in state.outbox if entry.to[0] in recipients)
     return state if outbox == state.outbox else msgspec.structs.replace(state, outbox=outbox)
 
 
-def _is_cancelable(person: Recipient, notification: Notification, silenced_until: datetime | None) -> bool:
+def _is_cancelable(person: Recipient, notification: Notification, silences: Sequence[SilenceRule]) -> bool:
     """Return whether the notification is delayed, and so can be canceled by an acknowledgment or recovery."""
-    return not notification.over and (bool(person.after) or silenced_until is not None)
+    is_postponed = _silenced_until(notification, silences) or not person.on_duty(notification.at.timestamp())
+    return not notification.over and bool(person.after or is_postponed)
 
 
 def mark_notified(state: NotifierState, pending: QueuedNotification) -> NotifierState:
@@ -170,12 +159,6 @@ def _needs_attention(state: NotifierState, incident: str) -> bool:
     return incident in state.digests if ongoing is None else not ongoing.acknowledged
 
 
-def _is_suspended(state: NotifierState, pending: QueuedNotification) -> bool:
-    """Return whether a delayed notification must wait, because its incident seems to be over."""
-    ongoing = state.incidents.get(pending.notification.incident)
-    return pending.waits and ongoing is not None and ongoing.recovered_at is not None
-
-
 def address_key(address: tuple[int, int]) -> str:
     return f"{address[0]}/{address[1]}"
 
@@ -186,21 +169,36 @@ def _should_notify(
     # Every contact who was notified of the incident gets the recovery, even if off duty.
     if notification.over:
         return contact_id in already_notified
-    subscribed = person.wants(
+    return person.wants(
         notification.group, notification.system, notification.kind, critical=notification.critical
     )
-    return subscribed and person.on_duty((notification.at + timedelta(minutes=person.after)).timestamp())
 
 
-def _send_time(person: Recipient, notification: Notification, night: str) -> datetime:
-    """Return the earliest send time, after the contact's escalation delay and any quiet hours."""
-    at = notification.at if notification.over else notification.at + timedelta(minutes=person.after)
+def _send_time(
+    person: Recipient,
+    notification: Notification,
+    night: str,
+    silences: Sequence[SilenceRule],
+    now: datetime | None = None,
+) -> datetime | None:
+    """Return the first time after the escalation delay, any silence and quiet hours, in the contact's shift.
+
+    Return None if the contact has no further shift.
+    """
+    at = notification.at
+    if not notification.over:
+        earliest = max(
+            at + timedelta(minutes=person.after), _silenced_until(notification, silences) or at, now or at
+        )
+        if (on_duty_at := next_duty(person, earliest)) is None:
+            return None
+        at = on_duty_at
     window = parse(night) if night and not notification.critical else None
     if window is None:
         return at
     send_at = at
     while window.holds(send_at.timestamp()) and send_at - at < MAX_QUIET_HOURS:
-        send_at += QUIET_HOURS_STEP
+        send_at += QUIET_HOURS_STEP - (send_at - _EPOCH) % QUIET_HOURS_STEP
     return send_at
 
 
@@ -299,7 +297,7 @@ class Notifier:
             ):
                 await self._refresh_preferences()
             state, notifications = self._rules.tick(await self._current_state(), self._clock())
-            self._state = self._enqueue(state, notifications)
+            self._state = summarize_delayed(self._enqueue(state, notifications), self._clock(), self._lang)
             await self._save_if_changed()
         async with self._send_lock:
             addresses = {pending.to for pending in self._state.outbox}
@@ -419,18 +417,19 @@ class Notifier:
         failing = set[str]()
         for queued in [entry for entry in (await self._current_state()).outbox if entry.to == address]:
             pending = queued
-            incident = queued.notification.incident
-            if pending.not_before <= self._clock() and not _is_suspended(
-                await self._current_state(), pending
-            ):
-                eligible = [name for name in names if name not in failing and (incident, name) not in blocked]
+            incidents = queued.notification.incidents
+            if pending.not_before <= self._clock() and not is_suspended(await self._current_state(), pending):
+                eligible = [
+                    name
+                    for name in names
+                    if name not in failing and blocked.isdisjoint(product(incidents, [name]))
+                ]
                 # Drop the entry if its remaining recipients have been removed from the URL.
                 if not set(names) - set(pending.taken_by):
                     await self._update_outbox(pending, None)
                 pending, failed = await self._send_to_recipients(pending, eligible, names)
                 failing |= failed
-            if incident:
-                blocked |= {(incident, name) for name in names if name not in pending.taken_by}
+            blocked.update(product(incidents, set(names).difference(pending.taken_by)))
 
     async def _send_to_recipients(
         self, pending: QueuedNotification, eligible: list[str], names: tuple[str, ...]

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import math
 from datetime import UTC, datetime, timedelta
 from typing import Final
 
@@ -36,6 +37,7 @@ from medmost.features.daily_work.notifications.schemas import (
 )
 from medmost.features.daily_work.notifications.schemas import Silence as SilenceResponse
 from medmost.features.daily_work.notifications.sender import is_valid_url
+from medmost.features.daily_work.notifications.shifts import uncovered_hours
 from medmost.features.daily_work.notifications.silences import ConsoleContact, SilenceRule
 from medmost.features.setup.checks.schemas import CheckFinding
 from medmost.logging import mask_user_text
@@ -273,6 +275,26 @@ def check_hosts(app: App) -> list[CheckFinding]:
             kind="",
             message=_("contacts added in the console can send notifications to any internet host"),
             todo=_("list the allowed hosts in notices.hosts"),
+        )
+    ]
+
+
+async def check_duty(app: App) -> list[CheckFinding]:
+    """Warn about the hours in which no contact would hear of an outage."""
+    await app.notifier.refresh_preferences()
+    people = [person for person in app.notifier.recipients.values() if person.wants("outage")]
+    if not (hours := uncovered_hours(people, app.context.clock.now())):
+        return []
+    return [
+        CheckFinding.create(
+            code="MM-CHECK-DUTY",
+            severity="warning",
+            system="",
+            kind="",
+            message=_("hours of the next seven days in which no contact is on duty: {hours}").format(
+                hours=math.ceil(round(hours, 2))
+            ),
+            todo=_("extend the on-call hours, or incidents wait until the next shift"),
         )
     ]
 

@@ -122,9 +122,14 @@ class Notification(msgspec.Struct, frozen=True, kw_only=True):
     critical: bool = False
     incident: str = ""
     over: bool = False
+    summarized: tuple[str, ...] = ()  # the keys of the incidents that a summary lists
     title: str
     body: str
     at: datetime
+
+    @property
+    def incidents(self) -> tuple[str, ...]:
+        return (self.incident,) if self.incident else self.summarized
 
 
 class OngoingIncident(msgspec.Struct, frozen=True, kw_only=True):

@@ -5,9 +5,12 @@ Notifications contain only systems, kinds, clinics, codes, counts and times. The
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from datetime import datetime
 from types import MappingProxyType
 from typing import Final
+
+import msgspec
 
 from medmost.features.daily_work.notifications.catalog import NOTIFICATIONS
 from medmost.features.daily_work.notifications.state import Event, Notification
@@ -18,6 +21,7 @@ from medmost.i18n.safety_stops import DRIFTS, REASONS
 from medmost.i18n.stale_lists import describe_delay
 from medmost.logging import mask
 
+MAX_SUMMARIZED: Final = 10  # a message in Telegram has at most 4,096 characters
 _CERTIFICATE_EXPIRY: Final = {
     "MM-CERTIFICATE-DAY": NotificationText("Expires within a day"),
     "MM-CERTIFICATE-MONTH": NotificationText("Expires within 30 days"),
@@ -48,6 +52,25 @@ def render_test_notification(at: datetime, lang: Lang) -> Notification:
     """Render the test notification."""
     title, body = (part.text(lang) for part in NOTIFICATIONS["trial"])
     return Notification(code="MM-NTF-TRIAL", group="trial", title=title, body=body, at=at)
+
+
+def render_summary(notifications: Sequence[Notification], at: datetime, lang: Lang) -> Notification:
+    """Render one notification that replaces the delayed ones of these incidents, the critical ones first."""
+    if len(notifications) == 1:
+        return msgspec.structs.replace(notifications[0], at=at)
+    listed = sorted(notifications, key=lambda notification: not notification.critical)[:MAX_SUMMARIZED]
+    lines = (f"- {item.title.removeprefix('medmost: ')}. {item.body.splitlines()[0]}" for item in listed)
+    values = {"count": len(notifications), "list": "\n".join(lines)}
+    title, body = (part.text(lang).format(**values) for part in NOTIFICATIONS["open"])
+    return Notification(
+        code="MM-NTF-OPEN",
+        group=listed[0].group,
+        critical=listed[0].critical,
+        summarized=tuple(notification.incident for notification in notifications),
+        title=f"medmost: {title}",
+        body=body,
+        at=at,
+    )
 
 
 def render_notification(

@@ -14,7 +14,7 @@ from medmost.domain import routes
 from medmost.features.administration.journal.anchoring import check_anchoring
 from medmost.features.administration.keys.secret_reload import check_secrets
 from medmost.features.citizens.links.consent_terms import terms_of
-from medmost.features.daily_work.notifications.service import check_hosts
+from medmost.features.daily_work.notifications.service import check_duty, check_hosts
 from medmost.features.federal.documents.dictionaries import store as dictionaries
 from medmost.features.setup.checks.access import check_broker, check_client_certificates
 from medmost.features.setup.checks.clinic_api import check_clinic_api
@@ -82,6 +82,7 @@ async def _check_systems(app: App, progress: Progress) -> CheckedSystems:
     report.findings += await check_anchoring(app)
     report.findings += await check_secrets(app)
     report.findings += check_hosts(app)
+    report.findings += await check_duty(app)
     report.findings += await check_standbys(app)
     terms = terms_of(app.config, app.context.mappings)
     report.findings += await app.database.read_long(partial(check_consents, terms=terms))

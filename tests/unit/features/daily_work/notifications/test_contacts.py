@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 
 from medmost.config.settings import NotificationSettings
+from medmost.features.daily_work.notifications.service import check_duty
 from support.console.action_cases.accounts import with_mail
 from support.console.actions import Click, find_form, open_page
 from support.console.server import Client, console_env
@@ -85,6 +86,17 @@ async def test_edit_retains_what_the_form_does_not_display(tmp_path: Path) -> No
         assert url not in env.app.notifier.recipients[1000].urls
         async with env.browser("operator") as other:
             assert "anna@" not in str((await other.request("GET", "/api/v1/notices/rules"))[1])
+
+
+async def test_check_warns_about_hours_without_a_contact(tmp_path: Path) -> None:
+    async with with_mail(tmp_path) as env:
+        assert await check_duty(env.app) == []
+        await env.operate("notices.contact", name="Anna", mail="anna@example.org", duty=["daily 08:00-20:00"])
+        await env.operate("notices.contact", name="Vera", mail="vera@example.org", events=["patient"])
+        (finding,) = await check_duty(env.app)
+        assert (finding.code, ": 84" in str(finding)) == ("MM-CHECK-DUTY", True)
+        await env.operate("notices.contact", name="Oleg", mail="oleg@example.org", duty=["daily 20:00-08:00"])
+        assert await check_duty(env.app) == []
 
 
 async def test_id_of_a_removed_contact_is_not_reused(tmp_path: Path) -> None:

@@ -26,6 +26,7 @@ from medmost.features.daily_work.notifications.self_checks import (
 )
 from medmost.features.daily_work.notifications.sender import apprise_send, is_valid_url, recipients
 from medmost.features.daily_work.notifications.service import check_hosts
+from medmost.features.daily_work.notifications.shifts import uncovered_hours
 from medmost.features.daily_work.notifications.silences import ConsoleContact, NotifyPreferences, SilenceRule
 from medmost.features.daily_work.notifications.state import Event, NotifierState, decode, encode
 from support.console.server import console_env
@@ -584,7 +585,57 @@ async def test_only_on_call_contact_is_notified() -> None:
     harness.now += timedelta(hours=12)
     await harness.emit("token", "gosuslugi")
     await harness.advance(10)
-    assert [url for url, _, _ in harness.sent] == ["duty://day", "duty://night"]
+    assert [(url, title.split(": ")[1]) for url, title, _ in harness.sent] == [
+        ("duty://day", "ЕМИАС"),
+        ("duty://night", "ЕМИАС"),  # it is still open when this shift begins
+        ("duty://night", "Госуслуги"),
+    ]
+
+
+OFFICE = ContactSettings(people=(Recipient(name="Офис", urls=("duty://office",), duty=("tue 09:00-18:00",)),))
+
+
+async def test_open_incidents_arrive_in_one_message_when_the_shift_begins() -> None:
+    """`START` is 10:00 on a Monday."""
+    harness = NotifierHarness(OFFICE)
+    await harness.emit("drift", object_kind="visit", code="MM-DRIFT-LOST")
+    for kind in ("policy", "result"):
+        await harness.emit("brake", object_kind=kind, code="MM-BRAKE-DELETES")
+    await harness.emit("brake-ok", object_kind="policy", code="MM-BRAKE-DELETES")
+    await harness.advance(23 * 3600 - 1, step=3600)
+    harness.restart()
+    assert harness.sent == []
+    harness.failing_urls = {"duty://office"}
+    await harness.advance(2)
+    await harness.emit("brake-ok", object_kind="result", code="MM-BRAKE-DELETES")
+    await harness.advance(14)
+    harness.failing_urls = set()
+    await harness.advance(120)
+    summary, recovery = harness.sent
+    assert summary[1] == "medmost: открытых инцидентов: 2"
+    lines = [line for line in summary[2].splitlines() if line.startswith("- ")]
+    assert ("MM-BRAKE-DELETES" in lines[0], "MM-DRIFT-LOST" in lines[1], len(lines)) == (True, True, 2)
+    assert "Результаты" in recovery[1]
+
+
+async def test_mute_that_ends_outside_the_shift_waits_for_the_next_one() -> None:
+    harness = NotifierHarness(OFFICE)
+    harness.now += timedelta(days=1)
+    await harness.set_preferences(silences=(SilenceRule(until=harness.now + timedelta(hours=9), by="anna"),))
+    await harness.emit("token")
+    await harness.advance(7 * 86_400 - 3601, step=6 * 3600)
+    assert harness.sent == []
+    await harness.advance(2)
+    assert harness.titles == ["medmost: ЕМИАС: отказ в доступе"]
+
+
+@pytest.mark.parametrize(
+    ("duties", "hours"),
+    [([()], 0), ([("daily 08:00-20:00",), ("daily 20:00-08:00",)], 0), ([("tue 09:00-18:00",)], 159)],
+)
+def test_hours_without_a_contact_are_counted(duties, hours) -> None:
+    people = [Recipient(name="", duty=duty) for duty in duties]
+    assert uncovered_hours(people, START.timestamp()) == hours
 
 
 async def test_only_critical_notifications_are_sent_at_night() -> None:

@@ -130,8 +130,13 @@ def _print_status(installation: Installation, status: RegistrationStatus, json: 
         print_wrapped(f"{mark} ", localized(Message.of(step)), prefix_style=color)
         if not step.done:
             print_wrapped("    ", localized(Message(step.todo_ru, step.todo_en)))
-            if keys := [key for key in step.questions if not is_answered(installation, key)]:
-                print_wrapped("    ", "--set " + ", ".join(keys))
+            keys = [
+                key
+                for key in step.questions
+                if key not in step.todo_en and not is_answered(installation, key)
+            ]
+            if keys:
+                print_wrapped("    ", localized(_("keys for --set: {keys}").format(keys=", ".join(keys))))
     for message in status.warnings:
         print_localized(message, style="bold red")
     if status.ready:

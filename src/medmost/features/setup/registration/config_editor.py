@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import re
 import tomllib
 from collections.abc import Mapping
 from pathlib import Path
@@ -89,7 +90,7 @@ class Installation:
             return
         path = self.folder / file
         text = path.read_text(encoding="utf-8-sig") if path.exists() else ""
-        document = tomlkit.parse(text)
+        document = tomlkit.parse(text if value is None else _uncommented(text, section, key))
         table: Any = document
         for part in section.split("."):
             table = table.setdefault(part, {})
@@ -162,3 +163,17 @@ class Installation:
             temp_path.replace(path)
         except OSError as error:
             raise Fatal("MM-CFG-FILE", reason(path, error)) from error
+
+
+def _uncommented(text: str, section: str, key: str) -> str:
+    """Enable the commented example of a setting, so that its value stays above the examples of tables."""
+    header = rf"^\[{re.escape(section)}\].*\n"
+    found = re.search(rf"(?m){header}(?:(?!\[).*\n)*?(# ){key} = ", text)
+    if found is None:
+        return text
+    enabled = text[: found.start(1)] + text[found.end(1) :]
+    try:
+        parse_toml(enabled)
+    except tomllib.TOMLDecodeError:  # the setting exists further down, or the comment is no example
+        return text
+    return enabled

@@ -24,7 +24,7 @@ from medmost.features.setup.registration.certificate_request import (
 )
 from medmost.features.setup.registration.config_editor import ACCESS_FILE, Installation
 from medmost.features.setup.registration.forms import write_information_sheets
-from medmost.features.setup.registration.steps import AccessStep, steps
+from medmost.features.setup.registration.steps import AccessStep, has_external_signer, steps
 from medmost.systems.signing.signer import ECDSA_WARNING, new_webhook_secret
 from medmost.translation import Message
 from medmost.translation import gettext as _
@@ -87,7 +87,7 @@ def store_certificate(installation: Installation, pem: str) -> None:
             "MM-ACC-CERTIFICATE", _("Certificate rejected: its OGRN does not match the organization's")
         )
     key = installation.secret(KEY)
-    if key and not same_key(key, pem):
+    if key and not has_external_signer(installation) and not same_key(key, pem):
         raise Fatal(
             "MM-ACC-CERTIFICATE",
             _("Certificate rejected: it was not issued for the key secrets/{key}").format(key=KEY),

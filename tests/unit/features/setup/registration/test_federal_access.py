@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import stat
 from pathlib import Path
 
@@ -135,6 +136,22 @@ def test_gateway_needs_its_client_and_evidence_of_esia(installation: Installatio
 def test_form_that_names_no_recipient_is_an_answer(installation: Installation) -> None:
     assert answer(installation, REQUIRED | {"legal.paper_recipients": "нет"}).ready
     assert load_config(installation.folder, {}).legal.paper_recipients == ()
+
+
+def test_example_of_a_recipient_can_still_be_enabled(installation: Installation) -> None:
+    answer(installation, REQUIRED | {"contacts.support": "8-800"})
+    file = installation.folder / "medmost.toml"
+    file.write_text(re.sub(r"(?m)^# (?=\[\[contacts|name =|urls =)", "", file.read_text()))
+    installation.put_secret("notices.url", "json://127.0.0.1/")
+    contacts = load_config(installation.folder, {}).contacts
+    assert (contacts.support, len(contacts.people)) == ("8-800", 1)
+
+
+def test_test_key_does_not_block_the_certificate_of_certified_software(installation: Installation) -> None:
+    installation.put_secret("gosuslugi.key.pem", ecdsa_pair()[0])
+    certificate = ecdsa_pair()[1]
+    answer(installation, {"gosuslugi.certificate": certificate})
+    assert installation.secret("gosuslugi.cert.pem") == certificate.strip()
 
 
 def test_postgresql_gets_its_password_and_patient_keys(installation: Installation) -> None:

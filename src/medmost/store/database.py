@@ -20,9 +20,11 @@ from concurrent.futures import Executor
 from contextlib import contextmanager
 from contextvars import ContextVar
 from enum import Enum, auto
+from functools import cached_property
 from pathlib import Path
 from typing import Protocol, TypeVar
 
+from medmost.store.grouped_work import GroupedWork
 from medmost.store.recovery_files import Entry, RecoveryFiles
 from medmost.store.transaction import Transaction
 
@@ -118,6 +120,14 @@ class Database(ABC):
         Raises:
             Unusable: The database does not accept writes or can no longer be trusted.
         """
+
+    async def write_grouped(self, work: Work[T]) -> T:
+        """Like `write`, but share the transaction with concurrent callers. `work` may run more than once."""
+        return await self._groups.run(work)
+
+    @cached_property
+    def _groups(self) -> GroupedWork:
+        return GroupedWork(lambda work: self.write(work))  # noqa: PLW0108  # `write` can be replaced later
 
     @abstractmethod
     async def read(self, work: Work[T]) -> T:

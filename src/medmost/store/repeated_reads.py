@@ -1,7 +1,8 @@
-"""A view of a read transaction that runs each distinct statement once."""
+"""A read-only view of a transaction that runs each distinct statement once."""
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator, Sequence
 from copy import copy
 from itertools import tee
@@ -9,9 +10,14 @@ from typing import Any, cast
 
 from medmost.store.transaction import Rows, Transaction
 
+_ROW_LOCK = re.compile(r"(?<=/\*\+)([^*]*?)FOR UPDATE(?= \*/)")
+
 
 def sharing_reads(tx: Transaction) -> Transaction:
-    """Wrap a transaction in which independent computations read the same data, and nothing is written."""
+    """Wrap a transaction for computations that read the same data, while nothing is written.
+
+    The view locks no rows, even in a write transaction.
+    """
     return cast("Transaction", _SharedReads(tx))
 
 
@@ -26,7 +32,7 @@ class _SharedReads:
     def execute(self, query: str, values: Sequence[Any] = (), /) -> _Replay:
         key = (query, repr(values))
         if key not in self._results:
-            (self._results[key],) = tee(_on_demand(self._tx.execute(query, values)), 1)
+            (self._results[key],) = tee(_on_demand(self._tx.execute(_ROW_LOCK.sub(r"\1", query), values)), 1)
         return _Replay(copy(self._results[key]))
 
 

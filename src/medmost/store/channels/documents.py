@@ -69,6 +69,7 @@ class DocumentContents(msgspec.Struct, frozen=True, kw_only=True):
     number_taken: bool = False  # РЭМД has a different document with this version number
     is_version_forbidden: bool = False  # РЭМД accepts no new version of the document
     source: DocumentSource | None = None  # release 0.10.0 stored none
+    inputs: bytes = b""  # a hash of a rendering and its inputs, so that it need not be repeated
 
 
 class StoredDocument(msgspec.Struct, frozen=True, kw_only=True):
@@ -161,11 +162,11 @@ def save(tx: Transaction, cipher: Cipher, document: StoredDocument) -> None:
 
 
 def by_id(tx: Transaction, cipher: Cipher, id_: int) -> StoredDocument | None:
-    return next(iter(_read(tx, cipher, "WHERE id = ?", (id_,))), None)
+    return next(iter(_read(tx, cipher, "WHERE id = ? /*+ FOR UPDATE */", (id_,))), None)
 
 
 def by_uid(tx: Transaction, cipher: Cipher, uid: str) -> StoredDocument | None:
-    return next(iter(_read(tx, cipher, "WHERE uid = ?", (uid,))), None)
+    return next(iter(_read(tx, cipher, "WHERE uid = ? /*+ FOR UPDATE */", (uid,))), None)
 
 
 def registered(tx: Transaction, cipher: Cipher, kind: str, first: int, last: int) -> list[StoredDocument]:

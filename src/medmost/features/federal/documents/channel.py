@@ -107,7 +107,7 @@ class RemdChannel:
     async def write(self, write: Write) -> Observation | Accepted | Unready:
         """Create or load the document file, collect the signatures and submit it.
 
-        Errors from `signing_queue.get_or_create_document`, the signer and РЭМД propagate to the caller.
+        Errors from `signing_queue.plan_document`, the signer and РЭМД propagate to the caller.
         """
         if self._emias is not None:
             return await self._write_from_emias(self._emias, write)
@@ -125,12 +125,20 @@ class RemdChannel:
         return await self._countersign_and_submit(document, write)
 
     async def _document_for(self, write: Write) -> StoredDocument | WaitReason:
-        """Create or load the document of a write, and report an error in its template."""
-        create = partial(
-            signing_queue.get_or_create_document, context=self._context, drafts=self._drafts, write=write
-        )
+        """Create or load the document of a write. Rendering does not occupy the database's writer."""
+        while True:
+            plan = await self._plan(write)
+            if plan.changes_nothing:
+                return plan.outcome
+            store = partial(signing_queue.store_plan, context=self._context, plan=plan)
+            if (outcome := await self._database.write_grouped(store)) is not None:
+                return outcome
+
+    async def _plan(self, write: Write) -> signing_queue.DocumentPlan:
+        """Choose the document of a write, and report an error in its template."""
+        plan = partial(signing_queue.plan_document, context=self._context, drafts=self._drafts, write=write)
         try:
-            return await self._database.write(create)
+            return await self._database.read(plan)
         except Fatal as error:
             if error.code != TEMPLATE_ERROR:
                 raise
@@ -255,7 +263,7 @@ class RemdChannel:
         record_response = partial(
             outcomes.store_response, context=self._context, document=document, response=response
         )
-        stored = await self._database.write(record_response)
+        stored = await self._database.write_grouped(record_response)
         response = stored.response
         if response.what == "taken":
             return _wait_for_registry(timeout_seconds, outdated=outdated)
@@ -293,6 +301,7 @@ class RemdChannel:
                 "doctor_command",
                 drafts=self._drafts,
                 gost_only=self._gost_only,
+                is_delivering=True,
             )
         except Fatal as error:
             if error.code != "MM-DOC-CHANGED":

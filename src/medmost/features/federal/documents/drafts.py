@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from datetime import date, datetime
 from enum import Enum, auto
@@ -11,6 +11,7 @@ from typing import Final
 
 import msgspec
 
+from medmost import __version__
 from medmost.domain.errors import Fatal, Refused
 from medmost.domain.kinds import Kind
 from medmost.domain.reasons import RESTRICTING, reasons_of
@@ -19,7 +20,13 @@ from medmost.domain.values.moscow_time import MOSCOW
 from medmost.features.federal.documents.cda.coder import ClinicCodes, UncodedValue
 from medmost.features.federal.documents.cda.editions import Edition, builtin_editions, edition_of
 from medmost.features.federal.documents.cda.parse import creation_time
-from medmost.features.federal.documents.cda.render import DataProblem, as_time, codes_used, render
+from medmost.features.federal.documents.cda.render import (
+    DataProblem,
+    RenderedDocument,
+    as_time,
+    codes_used,
+    render,
+)
 from medmost.features.federal.documents.cda.source import TemplateInput
 from medmost.features.federal.documents.cda.template_data import (
     DocumentNumber,
@@ -88,6 +95,7 @@ class Draft(msgspec.Struct, frozen=True):
     uncoded: tuple[UncodedValue, ...] = ()
     used: TemplateInput = TemplateInput()
     has_unconfirmed_defaults: bool = False
+    inputs: bytes = b""  # see `DocumentContents.inputs`
 
 
 class DraftBuilder:
@@ -127,6 +135,7 @@ class DraftBuilder:
         } | self._configured
         self._allow_samples = samples
         self._defaults_confirmed = defaults_confirmed
+        self._settings_digest = _digest(__version__, self.own_codes.entries, defaults_confirmed)
         self._signed_in_emias = signed_in_emias
         for edition in editions.values():
             if not edition.is_builtin:  # report errors in custom templates at startup
@@ -250,6 +259,7 @@ class DraftBuilder:
         signed_edition: str | None = None,
         has_signature: bool = False,
         wording: Wording = Wording.CURRENT,
+        stored: documents.DocumentContents | None = None,
     ) -> Draft:
         """Render the file for the current EMIAS version of a record.
 
@@ -259,6 +269,7 @@ class DraftBuilder:
             signed_edition: The edition in which a doctor has already signed this version. It is used while
                 it is valid, whatever the settings are.
             has_signature: Whether the doctor has signed the file that this draft is compared with.
+            stored: A file that is returned without rendering if it was made from the same inputs.
 
         Raises:
             Refused MM-DOC-NONE: No edition applies to the record, or its contents are not stored.
@@ -308,9 +319,17 @@ class DraftBuilder:
         clinic_codes = ClinicCodes(
             self.own_codes.of_clinic(clinic), _foreign_codes(doc, record, reading.fields)
         )
-        titles = document_titles(self._kinds(), kind)
-        as_released = wording is not Wording.CURRENT
-        rendered = render(edition, data, dictionaries, titles, clinic_codes, as_released=as_released)
+        inputs = self._digest_of_inputs(edition, data, dictionaries, clinic_codes, wording)
+        if stored is not None and stored.source and stored.inputs == _digest_with_file(inputs, stored.file):
+            used = TemplateInput(data, stored.source.fields, stored.source.codes)
+            rendered = RenderedDocument(stored.file, used=used)
+        else:
+            titles = document_titles(self._kinds(), kind)
+            as_released = wording is not Wording.CURRENT
+            rendered = render(edition, data, dictionaries, titles, clinic_codes, as_released=as_released)
+        has_unconfirmed_defaults = (
+            rendered.uses_assumed_values and edition.has_builtin_defaults and not self._defaults_confirmed
+        )
         problems = (
             (DataProblem("", *_DOCTOR_HAS_LEFT),)
             if not has_signature and doctor_has_left(doc)
@@ -330,10 +349,22 @@ class DraftBuilder:
             clinic=clinic,
             uncoded=rendered.uncoded,
             used=rendered.used,
-            has_unconfirmed_defaults=rendered.uses_assumed_values
-            and edition.has_builtin_defaults
-            and not self._defaults_confirmed,
+            has_unconfirmed_defaults=has_unconfirmed_defaults,
+            inputs=b"" if has_unconfirmed_defaults else _digest_with_file(inputs, rendered.body),
         )
+
+    def _digest_of_inputs(
+        self,
+        edition: Edition,
+        data: Mapping[str, Mapping[str, object]],
+        dictionaries: Mapping[str, Dictionary],
+        codes: ClinicCodes,
+        wording: Wording,
+    ) -> bytes:
+        """Return a hash of everything that `render` can write into a file."""
+        template = edition.number, edition.type, edition.template_id, edition.name.ru, edition.files.digest
+        tables = [dictionary.digest for dictionary in dictionaries.values()]
+        return _digest(self._settings_digest, wording.name, template, tables, codes.foreign, data)
 
     def _date_errors(self, tx: Transaction, edition: Edition, file: bytes) -> tuple[DataProblem, ...]:
         """Return the reason why РЭМД would reject the file's date. A custom template can write any date."""
@@ -379,8 +410,7 @@ class DraftBuilder:
         patient = row.patient_index
         if patient is None:
             return PolicyHolder("", {})
-        indexes = [patient, *sorted(patients.group(tx, patient) - {patient})]
-        for index in indexes:
+        for index in _policy_numbers(tx, patient):
             for policy in context.load_pairs(tx, pairs.ids_of_patient(tx, index, ["policy"])).values():
                 if not policy.pair.closed and policy.pair.emias.current is not None:
                     return PolicyHolder(str(policy.pair.id), policy.pair.emias.current)
@@ -392,6 +422,21 @@ class DraftBuilder:
         return load_organization(tx, self._context, parent_oid(oid)) or load_organization(
             tx, self._context, oid
         )
+
+
+def _policy_numbers(tx: Transaction, patient: bytes) -> Iterator[bytes]:
+    """Yield a patient's number, and look up the other numbers only if they are needed."""
+    yield patient
+    yield from sorted(patients.group(tx, patient) - {patient})
+
+
+def _digest(*values: object) -> bytes:
+    return hashlib.sha256(repr(values).encode()).digest()
+
+
+def _digest_with_file(inputs: bytes, file: bytes) -> bytes:
+    """Include the output, because a file can be retained although its inputs now give another one."""
+    return hashlib.sha256(inputs + file).digest()
 
 
 def load_organization(tx: Transaction, context: Context, oid: str | None) -> Fields | None:

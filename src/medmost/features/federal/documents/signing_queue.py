@@ -17,7 +17,7 @@ import msgspec
 
 from medmost.domain.errors import Fatal, Refused
 from medmost.domain.record import Doc, Fields, Side
-from medmost.domain.states import DocumentState
+from medmost.domain.states import DeliveryState, DocumentState
 from medmost.domain.wait_reasons import TEMPLATE_ERROR, WaitReason
 from medmost.features.federal.documents.cda.parse import creation_time
 from medmost.features.federal.documents.cda.times import parse_timestamp
@@ -32,6 +32,7 @@ from medmost.store.database import Database
 from medmost.store.history import journal
 from medmost.store.records import pairs, wakeups
 from medmost.store.records.pairs import PairRow
+from medmost.store.repeated_reads import sharing_reads
 from medmost.store.transaction import Transaction
 from medmost.sync.commit import finish
 from medmost.sync.identity import releases
@@ -61,21 +62,43 @@ def latest_unconfirmed(versions: Sequence[StoredDocument]) -> StoredDocument | N
     return next((document for document in reversed(versions) if document.state is DocumentState.SENT), None)
 
 
-def get_or_create_document(
-    tx: Transaction, context: Context, drafts: DraftBuilder, write: Write
-) -> StoredDocument | WaitReason:
-    """Return the document for a write, reusing an identical file or replacing the unsent files.
+class DocumentPlan(msgspec.Struct, frozen=True):
+    """The document for a write, or the reason to wait, and the stored state that this was decided from.
 
-    A sent but unconfirmed document takes precedence, even if the record has changed since. Return the reason
-    to wait if the record is not final yet, or if its first version would state unconfirmed values.
+    Attributes:
+        outcome: A document that is not stored yet has the ID 0.
+        obsolete: The IDs of the documents to delete.
+    """
+
+    row: PairRow
+    versions: Sequence[StoredDocument]
+    outcome: StoredDocument | WaitReason
+    obsolete: Sequence[int] = ()
+
+    @property
+    def is_new(self) -> bool:
+        return isinstance(self.outcome, StoredDocument) and not self.outcome.id
+
+    @property
+    def changes_nothing(self) -> bool:
+        return not self.obsolete and (isinstance(self.outcome, WaitReason) or self.outcome in self.versions)
+
+
+def plan_document(tx: Transaction, context: Context, drafts: DraftBuilder, write: Write) -> DocumentPlan:
+    """Choose the document for a write, reusing an identical file or replacing the unsent files.
+
+    A sent but unconfirmed document takes precedence, even if the record has changed since. The write waits
+    if the record is not final yet, or if its first version would state unconfirmed values. Nothing is stored.
 
     Raises:
         Refused MM-DOC-FIELD, MM-DOC-NONE: The record is missing data that the document requires.
     """
+    tx = sharing_reads(tx)
     row = row_of(tx, context, write)
     versions = documents.of_pair(tx, context.cipher, row.pair.id)
     if unconfirmed := latest_unconfirmed(versions):
-        return unconfirmed
+        return DocumentPlan(row, versions, unconfirmed)
+    unregistered = [item.id for item in versions if item.state is not DocumentState.REGISTERED]
     last_taken = last_taken_version(versions, row.pair.emias.version)
     version = max(1 if write.ref is None else write.expected + 1, last_taken + 1)
     now = context.clock.now()
@@ -83,28 +106,22 @@ def get_or_create_document(
     draft = _unchanged_draft(tx, drafts, row, fields, [item for item in versions if item.version == version])
     draft = draft or drafts.build(tx, row, version, fields, now)
     if not draft.ready and not (draft.cancels and write.ref is not None):
-        documents.delete_unsent(tx, [row.pair.id])
-        return WaitReason.FINAL
+        return DocumentPlan(row, versions, WaitReason.FINAL, unregistered)
     if draft.problems:
         raise missing_data_error(draft.problems)
     uid = document_uid(context, row.pair.id, draft.number.version, draft.body)
     existing = next((document for document in versions if document.uid == uid), None)
     is_signed = existing is not None and existing.contents.by_doctor is not None
     if draft.has_unconfirmed_defaults and version == 1 and not is_signed:
-        documents.delete_unsent(tx, [row.pair.id])
-        return WaitReason.DEFAULTS
-    documents.delete(
-        tx, [document.id for document in versions if document.state in UNSENT and document is not existing]
-    )
+        return DocumentPlan(row, versions, WaitReason.DEFAULTS, unregistered)
+    obsolete = [document.id for document in versions if document.state in UNSENT and document is not existing]
     if existing is not None:
         needs_signature = existing.state is DocumentState.REFUSED and existing.contents.by_doctor is None
         state = DocumentState.UNSIGNED if needs_signature else existing.state
         updated = msgspec.structs.replace(existing, state=state, made_from=row.pair.emias.version)
         updated = with_return_reason(updated, versions) if needs_signature else updated
         updated = with_source(updated, draft) if state in UNSENT else updated
-        if updated != existing:
-            documents.save(tx, context.cipher, updated)
-        return updated
+        return DocumentPlan(row, versions, updated, obsolete)
     new_document = StoredDocument(
         id=0,
         uid=uid,
@@ -119,8 +136,26 @@ def get_or_create_document(
         patient=row.patient_index,
         contents=DocumentContents(file=draft.body, doctor=draft.doctor, doctor_name=draft.doctor_name),
     )
-    index_clinics(tx, [row])
-    return documents.add(tx, context.cipher, with_source(with_return_reason(new_document, versions), draft))
+    new_document = with_source(with_return_reason(new_document, versions), draft)
+    return DocumentPlan(row, versions, new_document, obsolete)
+
+
+def store_plan(tx: Transaction, context: Context, plan: DocumentPlan) -> StoredDocument | WaitReason | None:
+    """Store a plan and return its outcome, or None if the record or its documents have changed meanwhile."""
+    pair = plan.row.pair.id
+    row = pairs.by_ids(tx, context.cipher, [pair]).get(pair)
+    if row is None or row.stored != plan.row.stored:
+        return None
+    if documents.of_pair(tx, context.cipher, pair) != plan.versions:
+        return None
+    documents.delete(tx, plan.obsolete)
+    if isinstance(plan.outcome, WaitReason) or plan.outcome in plan.versions:
+        return plan.outcome
+    if plan.is_new:
+        index_clinics(tx, [row])
+        return documents.add(tx, context.cipher, plan.outcome)
+    documents.save(tx, context.cipher, plan.outcome)
+    return plan.outcome
 
 
 def _unchanged_draft(
@@ -187,8 +222,11 @@ async def sign(
     *,
     drafts: DraftBuilder,
     gost_only: bool = False,
+    is_delivering: bool = False,
 ) -> StoredDocument | None:
     """Validate and store the doctor's signature, and make the waiting delivery due.
+
+    `is_delivering` means that the delivery has obtained the signature itself, and continues with the result.
 
     Returns:
         The signed document, or None if the certificate was issued after the document's date. РЭМД would
@@ -205,66 +243,71 @@ async def sign(
     doctor = document.contents.doctor
     signature = await asyncio.to_thread(validate_signature, uploaded, file, doctor, gost_only=gost_only)
     signature.check_valid_at(context.clock.now())
-    if await database.write(partial(_discard_if_outdated, context=context, drafts=drafts, id_=document.id)):
+    store = partial(
+        _store_signature,
+        context=context,
+        drafts=drafts,
+        document=document,
+        signature=signature,
+        actor=actor,
+        is_delivering=is_delivering,
+    )
+    signed, is_outdated = await database.write_grouped(store)
+    if is_outdated:
         message = _(
             "the signature was not accepted: document {id} is outdated, because its template or the details "
             "of the patient or the clinic have changed. A new file is being generated; sign that one"
         )
         raise Fatal("MM-DOC-CHANGED", message.format(id=document.id))
-    return await database.write(
-        partial(_store_signature, context=context, document=document, signature=signature, actor=actor)
-    )
-
-
-def _discard_if_outdated(tx: Transaction, context: Context, drafts: DraftBuilder, id_: int) -> bool:
-    """Replace an unsigned file whose record is unchanged, but whose other data has changed."""
-    document = documents.by_id(tx, context.cipher, id_)
-    if document is None or document.state is not DocumentState.UNSIGNED:
-        return False
-    work = UnitOfWork(tx, context, "document.again")
-    work.load([document.pair])
-    row = work.rows.get(document.pair)
-    if row is None or row.pair.emias.version != document.made_from:
-        return False
-    is_being_read = row.pair.emias.is_unread and not row.pair.emias.has_doc  # the delivery compares the file
-    if is_being_read or _is_current(tx, context, drafts, row, document):
-        return False
-    documents.delete(tx, [document.id])
-    replan(work, row)
-    finish(work, again=1)
-    return True
+    return signed
 
 
 def _store_signature(
-    tx: Transaction, context: Context, document: StoredDocument, signature: Signature, actor: str
-) -> StoredDocument | None:
+    tx: Transaction,
+    context: Context,
+    *,
+    drafts: DraftBuilder,
+    document: StoredDocument,
+    signature: Signature,
+    actor: str,
+    is_delivering: bool,
+) -> tuple[StoredDocument | None, bool]:
+    """Return the signed document, or None if its file was discarded, and whether that file was outdated."""
+    row = context.load_pairs(tx, [document.pair]).get(document.pair)
     current = documents.by_id(tx, context.cipher, document.id)
-    created = parse_timestamp(creation_time(document.contents.file))
-    needs_new_date = created is None or signature.is_newer_than(created)
-    work = (
-        UnitOfWork(tx, context, "document.again")
-        if needs_new_date
-        else UnitOfWork(tx, context, "document.sign")
-    )
-    work.load([document.pair])
-    row = work.rows.get(document.pair)
     if current is None or row is None or current.state is not DocumentState.UNSIGNED:
         raise document_changed_error(document.id)
     if row.pair.emias.version != current.made_from or current.uid != document.uid:
         raise document_changed_error(document.id)
-    if needs_new_date:
+    is_being_read = row.pair.emias.is_unread and not row.pair.emias.has_doc  # the delivery compares the file
+    is_outdated = not (is_being_read or _is_current(sharing_reads(tx), context, drafts, row, current))
+    created = parse_timestamp(creation_time(current.contents.file))
+    if is_outdated or created is None or signature.is_newer_than(created):
         documents.delete(tx, [current.id])
-        replan(work, row)
-        finish(work, again=1)
-        return None
+        _resume_delivery(UnitOfWork(tx, context, "document.again"), current.pair, again=1)
+        return None, is_outdated
     contents = msgspec.structs.replace(current.contents, by_doctor=signature.der)
-    state = DocumentState.SIGNED
     now = context.clock.now()
-    signed = msgspec.structs.replace(current, contents=contents, state=state, changed_at=now)
+    signed = msgspec.structs.replace(current, contents=contents, state=DocumentState.SIGNED, changed_at=now)
     documents.save(tx, context.cipher, signed)
+    entry = {"document": document.id, "actor": actor}
+    if is_delivering:
+        journal.append(tx, context.writer, now, {"act": "document.sign", **entry}, [current.pair])
+    else:
+        _resume_delivery(UnitOfWork(tx, context, "document.sign"), current.pair, **entry)
+    return signed, False
+
+
+def _resume_delivery(work: UnitOfWork, pair: int, **entry: object) -> None:
+    """Make a delivery due as a current change, even if a check of its file is in progress."""
+    work.load([pair])
+    row = work.rows[pair]
     replan(work, row)
-    finish(work, document=document.id, actor=actor)
-    return signed
+    if (delivery := work.delivery(pair, Side.GOSUSLUGI)) is not None:
+        work.promote_delivery(delivery, work.context.kind_order(row.pair.kind))
+        if delivery.state is DeliveryState.IN_FLIGHT:
+            work.restart_delivery(delivery)
+    finish(work, **entry)
 
 
 def document_changed_error(id_: int) -> Fatal:

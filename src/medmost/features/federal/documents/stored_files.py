@@ -60,6 +60,7 @@ def matching_draft(
             signed_edition=document.edition if is_signed else None,
             has_signature=contents.by_doctor is not None,
             wording=wording,
+            stored=contents,
         )
         if draft.body == contents.file:
             return draft
@@ -107,4 +108,5 @@ def _wordings(document: StoredDocument) -> Iterator[Wording]:
 
 def with_source(document: StoredDocument, draft: Draft) -> StoredDocument:
     """Return a document with a description of the data that its file was made from."""
-    return replace(document, contents=replace(document.contents, source=draft.used.source()))
+    contents = replace(document.contents, source=draft.used.source(), inputs=draft.inputs)
+    return replace(document, contents=contents)

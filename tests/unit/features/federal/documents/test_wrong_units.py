@@ -30,6 +30,7 @@ def old_release(env) -> Iterator[None]:
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr("medmost.features.federal.documents.dictionaries.model.unit_key", plain_name)
         patch.setattr(DRAFTS[env.engine], "dictionary_cache", DictionaryCache())
+        patch.setattr(DRAFTS[env.engine], "_settings_digest", b"another release")
         yield
 
 

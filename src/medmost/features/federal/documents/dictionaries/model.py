@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import hashlib
 import re
 from collections.abc import Mapping
 from functools import cached_property
@@ -136,6 +137,11 @@ class Dictionary(msgspec.Struct, frozen=True, dict=True):
         """Return the index of a column (case-insensitive), or None if it does not exist."""
         names = [name.upper() for name in self.columns]
         return names.index(column.upper()) if column.upper() in names else None
+
+    @cached_property
+    def digest(self) -> bytes:
+        """A hash of the whole dictionary, because one version can be loaded with other rows."""
+        return hashlib.sha256(msgspec.msgpack.encode(self)).digest()
 
     @cached_property
     def code_index(self) -> int | None:

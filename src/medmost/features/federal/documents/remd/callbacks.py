@@ -226,7 +226,7 @@ class RemdEndpoint:
         ids = normalize_id(message.text("localUid")), normalize_id(related_id)
         if not any(ids):
             log.warning("ignored a РЭМД result that has neither relatesToMessage nor localUid")
-        applied = await self._database.write(
+        applied = await self._database.write_grouped(
             partial(apply_result, context=self._context, about=ids, response=response)
         )
         self._on_registered(applied.registered)

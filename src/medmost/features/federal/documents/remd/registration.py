@@ -122,7 +122,7 @@ class Registration:
             outcomes.mark_sent(tx, self._context, document, message_id, write)
             return card
 
-        card = await self._database.write(prepare)
+        card = await self._database.write_grouped(prepare)
         try:
             return await self.remd.register(card, message_id, self._context.clock.now())
         except MedmostError as error:

@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 from contextvars import copy_context
-from functools import partial
 from typing import Any, Final, NamedTuple, TypeVar
 
 from medmost.domain.errors import Unusable
@@ -35,7 +34,8 @@ class GroupedWork:
     async def run(self, work: Callable[[Transaction], T]) -> T:
         """Return the result of `work` once it is committed."""
         result: asyncio.Future[T] = asyncio.get_running_loop().create_future()
-        self._waiting.append(_Job(partial(copy_context().run, work), result))
+        context = copy_context()
+        self._waiting.append(_Job(lambda tx: context.run(work, tx), result))
         if self._runner is None or self._runner.done():
             self._runner = asyncio.create_task(self._run_waiting())
         return await result

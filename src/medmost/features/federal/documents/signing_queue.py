@@ -36,6 +36,7 @@ from medmost.store.repeated_reads import sharing_reads
 from medmost.store.transaction import Transaction
 from medmost.sync.commit import finish
 from medmost.sync.identity import releases
+from medmost.sync.outbound.attempt import has_outdated_write
 from medmost.sync.pairs.clinics import index_clinics
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.replan import replan
@@ -98,6 +99,8 @@ def plan_document(tx: Transaction, context: Context, drafts: DraftBuilder, write
     versions = documents.of_pair(tx, context.cipher, row.pair.id)
     if unconfirmed := latest_unconfirmed(versions):
         return DocumentPlan(row, versions, unconfirmed)
+    if has_outdated_write(row.pair, Side.GOSUSLUGI):  # the delivery is planned again at once
+        return DocumentPlan(row, versions, WaitReason.SIGNATURE)
     unregistered = [item.id for item in versions if item.state is not DocumentState.REGISTERED]
     last_taken = last_taken_version(versions, row.pair.emias.version)
     version = max(1 if write.ref is None else write.expected + 1, last_taken + 1)

@@ -13,6 +13,7 @@ from medmost.features.federal.documents.channel import RemdChannel
 from medmost.features.federal.documents.dictionaries.own_codes import OwnCodes
 from medmost.store.channels import documents
 from medmost.store.records import deliveries
+from medmost.sync.outbound.claim import claim
 from support.documents.clinic import (
     clinic,
     deliver,
@@ -77,7 +78,7 @@ async def test_changed_input_renders_a_waiting_file_again(tmp_path, renderings, 
         await deliver(env)
         options = {}
         if change == "template":
-            edit_template(tmp_path, "186/document.xml", "<title>", "<title>Новый ")
+            edit_template(tmp_path, "narrative.xml", "референсный интервал", "диапазон")
         elif change == "dictionary":  # the same version with other rows
             table = samples()[NSI + "11.1080"]
             await load_dictionaries(env, {table.oid: replace(table, rows=table.rows[::-1])})
@@ -127,6 +128,26 @@ async def test_record_that_changes_during_rendering_is_offered_as_it_is_now(tmp_
         await deliver(env)
         (document,) = await waiting(env)
         assert b"second" in document.contents.file
+
+
+@pytest.mark.parametrize("is_signed", [False, True])
+async def test_correction_after_a_crash_replaces_the_claimed_write(tmp_path, is_signed) -> None:
+    register, clock = Register(), ManualClock()
+    async with clinic(tmp_path, remd=register.at(tmp_path), clock=clock) as env:
+        register.connect(env)
+        ref = env.emias.put("result", record("result", conclusion="first"))
+        await deliver(env)
+        (document,) = await waiting(env)
+        if is_signed:
+            await sign(env, document, await signature(tmp_path, document.contents.file))
+        clock.at += 3601
+        assert (await env.database.write(lambda tx: claim(tx, env.context, Side.GOSUSLUGI, 1))).requests
+        await env.database.write(deliveries.release_in_flight)
+        env.emias.put("result", record("result", conclusion="second"), ref)
+        await deliver(env)
+        await sign_all(env, tmp_path)
+        await register.work()
+        assert [b"second" in file for file in register.registered.values()] == [True]
 
 
 async def test_file_is_not_stored_after_its_record_is_gone(tmp_path, monkeypatch) -> None:

@@ -77,6 +77,7 @@ NOT_RUN: Final = {
     "page /api": "always responds with an error",
     "page /api/{path}": "always responds with an error",
     "page /help/files/{path}": "static files",
+    "page /signing/cadesplugin_api.js": "a static file",
     "page /static/{file_path}": "static files",
     "page /link/esia": "needs a code from ESIA, so it runs as a part of /link/login",
     "page /link/receipt": "needs a withdrawal by the citizen; /link runs the same search for receipts",

@@ -11,7 +11,7 @@ from benchmarks.scale import subjects as s
 from benchmarks.scale.case import Case, Phase
 from benchmarks.scale.installation import PASSWORD, Installation
 from benchmarks.scale.subjects import Subject, response
-from benchmarks.scale.town import PILOT_KIND, signature
+from benchmarks.scale.town import PILOT_KIND, signature, signer
 from medmost.dispatch import REQUESTS
 from medmost.features.administration.exports.service import LISTS
 from medmost.operations.base import WriteOperation
@@ -37,6 +37,10 @@ class Call:
     async def prepare(self, city: Installation) -> dict[str, Any]:
         await s.resolve(city, self.after)
         return dict(await s.resolve(city, self.arguments))
+
+
+async def _signer(city: Installation) -> str:
+    return await signer(city, await s.DOCUMENT(city))
 
 
 async def _signature(city: Installation) -> bytes:
@@ -93,6 +97,8 @@ CALLS: Final = (
     Call("documents.disclosed", Phase.FULL_READS),
     Call("documents.list"),
     Call("documents.list registered", state="registered"),
+    Call("documents.own", signer=_signer),
+    Call("documents.own_files", ids=[s.DOCUMENT], signer=_signer),
     Call("documents.sign", id=s.DOCUMENT, signature=_signature),
     Call("dead.drop", ids=[s.failed_delivery]),
     Call("dead.retry", ids=[s.failed_delivery]),  # last, because the retry would revive the next dead letter

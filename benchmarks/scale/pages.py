@@ -42,11 +42,13 @@ PARAMETERS: Final = {
 }
 """The value of a path parameter, by the segment that precedes it."""
 QUERIES: Final = {
+    "/api/v1/documents/own/files": {"ids": s.DOCUMENT},
     "/link/consent": {"at": 0},
     "/link/paper": {"at": 0},
     "/link/policy": {"at": 0},
     "/link/report": {"at": 0, "record": s.POLICY, "topic": "error"},
     "/signing/archive": {"id": s.DOCUMENT},
+    "/signing/file": {"id": s.DOCUMENT},
 }
 
 

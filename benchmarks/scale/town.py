@@ -37,9 +37,9 @@ async def populate(town: Installation) -> None:
     await town.operate("person.erase", policy=erased["policy_number"])
     await run_housekeeping(town.app.context, town.app.database, SoleProcess())
     await town.app.verification.run_due("upcoming")
-    signer = await _signer(town, town.sql(UNSIGNED)[-1])
+    doctors_snils = await signer(town, town.sql(UNSIGNED)[-1])
     for role in ROLES:
-        snils = signer if role == "doctor" else ""
+        snils = doctors_snils if role == "doctor" else ""
         await town.operate(
             "user.add", name=role, role=role, password=PASSWORD, snils=snils, organization="all"
         )
@@ -54,7 +54,7 @@ async def _start_pilot(town: Installation) -> None:
         await town.operate("clinics.connect", clinics=clinics, kind=PILOT_KIND, actor=actor)
 
 
-async def _signer(town: Installation, id_: int) -> str:
+async def signer(town: Installation, id_: int) -> str:
     document = await town.app.database.read(lambda tx: documents.by_id(tx, town.app.context.cipher, id_))
     assert document is not None
     return document.contents.doctor
@@ -63,7 +63,7 @@ async def _signer(town: Installation, id_: int) -> str:
 async def signature(town: Installation, id_: int) -> bytes:
     """Sign a document as its doctor."""
     document = await run(town.app, ShowDocument(id=id_))
-    return doctor.sign(document.file.encode(), await _signer(town, id_))
+    return doctor.sign(document.file.encode(), await signer(town, id_))
 
 
 async def _register_documents(town: Installation) -> None:

@@ -9,6 +9,7 @@ from __future__ import annotations
 from typing import Annotated, Final, Literal
 
 from litestar.params import QueryParameter
+from msgspec import Meta
 
 from medmost.auth.roles import Right
 from medmost.features.administration.journal import schemas as journal
@@ -95,6 +96,14 @@ EndsBefore = Annotated[
 
 
 DocumentState = Annotated[str, QueryParameter(name="state")]
+
+
+DocumentIds = Annotated[
+    list[Annotated[int, Meta(ge=0, le=2**53)]], QueryParameter(max_items=documents.MAX_BATCH)
+]
+
+
+SIGNER: Final = {"signer": lambda user: user.snils}
 
 
 Lang = Annotated[Literal["ru", "en"], QueryParameter()]
@@ -252,6 +261,9 @@ ROUTES: Final = (
     route("GET /api/v1/documents", documents.ListDocuments, "documents",
           query={"state_": DocumentState, "after": After, "kind": OneKind, "clinic": ShortText,
                  "doctor": DoctorKey, "patient": PatientOf, "since": Since, "before": EndsBefore}),
+    route("GET /api/v1/documents/own", documents.ListOwnDocuments, "documents", by_user=SIGNER),
+    route("GET /api/v1/documents/own/files", documents.ShowOwnFiles, "documents", query={"ids": DocumentIds},
+          by_user=SIGNER),
     route("GET /api/v1/documents/{id_:int}", documents.ShowDocument, "documents"),
     route("POST /api/v1/documents/{id_:int}/sign", documents.SignDocument, "documents", body=("signature",)),
     # notifications

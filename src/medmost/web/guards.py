@@ -26,6 +26,15 @@ CSRF_HEADER = "x-csrf-token"
 WebRequest = Request[Any, Any, Any]
 
 
+def content_security_policy(*script_sources: str) -> str:
+    """Return the console's content security policy, with any further sources of scripts."""
+    scripts = " ".join(["'self'", *script_sources])
+    return (
+        f"default-src 'none'; script-src {scripts}; style-src 'self'; img-src 'self'; font-src 'self'; "
+        "connect-src 'self'; form-action 'self'; base-uri 'none'; object-src 'none'; frame-ancestors 'none'"
+    )
+
+
 def language_cookie(secure: bool) -> str:
     """Return the name of the language cookie. Browsers accept the `__Host-` prefix only over HTTPS."""
     return "__Host-lang" if secure else "lang"

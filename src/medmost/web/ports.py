@@ -5,6 +5,7 @@ from __future__ import annotations
 import inspect
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass, field
+from pathlib import Path
 from typing import TYPE_CHECKING, Any, Protocol, TypeVar
 
 from medmost.domain.kinds import Kind
@@ -71,6 +72,7 @@ class ConsolePorts:
         trusted_proxies: The peers whose `X-Forwarded-For` header is trusted.
         titles: Titles of the kinds that a deployment adds, from their definition files.
         kinds: Kind definitions, which provide the titles of fields.
+        plugin_script: The place for the script of CryptoPro's browser plug-in. The file may not exist.
     """
 
     status: Callable[[], Awaitable[Status]]
@@ -91,6 +93,7 @@ class ConsolePorts:
     trusted_proxies: Sequence[str] = LOOPBACK
     titles: Titles = field(default_factory=dict)
     kinds: Mapping[str, Kind] = field(default_factory=dict)
+    plugin_script: Path | None = None
 
     async def effect(self, request: WriteOperation[Any]) -> Effect | None:
         """Return what one operation would do now, or None if it would be refused."""

@@ -12,7 +12,7 @@ from medmost.auth.roles import Right
 
 FILES = {"/signing/archive", "/documents/{id_:int}/file", "/links/acts/{name:str}"}
 """Routes that return file downloads instead of pages."""
-FOR_SCRIPTS = {"/own/passkey"}
+FOR_SCRIPTS = {"/own/passkey", "/signing/file", "/signing/cadesplugin_api.js"}
 """Routes that return data to a page's JavaScript instead of pages."""
 
 

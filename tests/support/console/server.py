@@ -217,17 +217,26 @@ async def console_env(
             undo_seconds=undo_seconds,
         )
         app = app_of(env, folder, msgspec.structs.replace(CONFIG, console=console, **settings))
-
-        stop = asyncio.Event()
-        bound = asyncio.get_running_loop().create_future()
-        console_app = make_console(console_ports(app, citizen_pages(env) if citizens else None))
-        server_task = asyncio.create_task(serve(console_app, "127.0.0.1", port, stop, bound=bound.set_result))
-        await bound
-        try:
-            yield ConsoleEnv(env, app, console_app, console.url)
-        finally:
-            stop.set()
-            await server_task
+        async with serve_console(env, app, citizens=citizens) as server:
+            yield server
 
 
-__all__ = ["CONFIG", "Client", "ConsoleEnv", "app_of", "console_env", "policy"]
+@asynccontextmanager
+async def serve_console(env: MemoryEnv, app: App, *, citizens: bool = False) -> AsyncIterator[ConsoleEnv]:
+    """Serve an application's console on its configured port."""
+    console = app.config.console
+    stop = asyncio.Event()
+    bound = asyncio.get_running_loop().create_future()
+    console_app = make_console(console_ports(app, citizen_pages(env) if citizens else None))
+    server_task = asyncio.create_task(
+        serve(console_app, "127.0.0.1", console.port, stop, bound=bound.set_result)
+    )
+    await bound
+    try:
+        yield ConsoleEnv(env, app, console_app, console.url)
+    finally:
+        stop.set()
+        await server_task
+
+
+__all__ = ["CONFIG", "Client", "ConsoleEnv", "app_of", "console_env", "policy", "serve_console"]

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Any
+from typing import Any, Final
 
 from medmost.app import App
 from medmost.domain.errors import Fatal
@@ -19,6 +19,17 @@ from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.translation import Message
 from medmost.translation import gettext as _
+
+SUMMARY_FIELDS: Final = {
+    "visit": ("speciality_name", "starts_at"),
+    "result": ("title", "issued_at"),
+    "vaccination": ("infection", "date"),
+    "request": ("service_name", "submitted_at"),
+    "schedule": ("speciality_name", "doctor_last_name"),
+    "slot": ("starts_at",),
+    "organization": ("short_name",),
+}
+"""The fields of each kind that distinguish the records of one patient."""
 
 
 def resolve_kinds(app: App, kind: str | None) -> list[str]:
@@ -133,6 +144,22 @@ def field_title(app: App, kind: str, field: str) -> dict[str, str]:
 def field_titles(app: App, kind: str) -> dict[str, dict[str, str]]:
     """Return the titles of all fields of a kind, keyed by field name and language."""
     return {rule.name: {"ru": rule.title.ru, "en": rule.title.en} for rule in _field_rules(app, kind)}
+
+
+def record_summary(app: App, row: PairRow, *, study_date: bool = False) -> list[str]:
+    """Return the values that distinguish a record from its patient's others.
+
+    With `study_date`, a result is dated by its study, instead of by its issue as the citizen sees it.
+    """
+    fields = available_fields(app, row)
+    code_labels = coded_value_labels(app, row.pair.kind)
+    if study_date or not fields.get("issued_at"):
+        fields = fields | {"issued_at": fields.get("taken_at")}
+
+    def text(name: str) -> Any:
+        return code_labels.get(name, {}).get(str(fields[name]), fields[name])
+
+    return [str(text(name)) for name in SUMMARY_FIELDS.get(row.pair.kind, ()) if fields.get(name)]
 
 
 def coded_value_labels(app: App, kind: str) -> dict[str, dict[str, str]]:

@@ -9,6 +9,8 @@ POST /api/v1/bulk/{id}/approve: Подтвердить и выполнить м�
 POST /api/v1/bulk/{id}/undo: Отменить массовое разрешение конфликтов
 POST /api/v1/bulk/{id}/withdraw: Отозвать предложение
 GET /api/v1/documents: Документы в заданном состоянии, начиная со старых
+GET /api/v1/documents/own: Ваши неподписанные и недавно подписанные документы
+GET /api/v1/documents/own/files: Файлы ваших документов
 GET /api/v1/documents/{id}: Файл документа или его предварительный просмотр
 POST /api/v1/documents/{id}/sign: Загрузить подпись врача
 POST /api/v1/exports/{what}: Выгрузить список в CSV или XLSX

@@ -165,6 +165,11 @@ def by_id(tx: Transaction, cipher: Cipher, id_: int) -> StoredDocument | None:
     return next(iter(_read(tx, cipher, "WHERE id = ? /*+ FOR UPDATE */", (id_,))), None)
 
 
+def by_ids(tx: Transaction, cipher: Cipher, ids: Sequence[int]) -> dict[int, StoredDocument]:
+    rows = query_in(tx, f"SELECT {_COLUMNS} FROM document WHERE id IN (?…)", (), ids)
+    return {row[0]: _decrypt_row(row, cipher) for row in rows}
+
+
 def by_uid(tx: Transaction, cipher: Cipher, uid: str) -> StoredDocument | None:
     return next(iter(_read(tx, cipher, "WHERE uid = ? /*+ FOR UPDATE */", (uid,))), None)
 
@@ -173,6 +178,13 @@ def registered(tx: Transaction, cipher: Cipher, kind: str, first: int, last: int
     """Return the latest registered document of each record of a data type in a range of pair IDs."""
     clause = f"WHERE pair BETWEEN ? AND ? AND kind = ? AND {_IS_LATEST_REGISTERED} ORDER BY pair"
     return _read(tx, cipher, clause, (first, last, kind))
+
+
+def latest_registered(tx: Transaction, cipher: Cipher, pairs: Sequence[int]) -> dict[int, StoredDocument]:
+    """Return the latest registered document of each of these records that has one, by pair ID."""
+    query = f"SELECT {_COLUMNS} FROM document WHERE {_IS_LATEST_REGISTERED} AND pair IN (?…)"
+    found = (_decrypt_row(row, cipher) for row in query_in(tx, query, (), pairs))
+    return {document.pair: document for document in found}
 
 
 def pairs_after(tx: Transaction, after: int, limit: int) -> list[int]:
@@ -263,6 +275,18 @@ def in_state(
 
 def doctor_index(cipher: Cipher, snils: str) -> bytes:
     return cipher.blind("doctor", snils)
+
+
+def recently_signed(
+    tx: Transaction, cipher: Cipher, snils: str, since: float, limit: int
+) -> list[StoredDocument]:
+    """Return a doctor's signed documents whose state has changed after `since`, latest first."""
+    clause = (
+        "WHERE doctor_index = ? AND changed_at > ? AND state || '' <> 'unsigned' "
+        "ORDER BY changed_at DESC LIMIT ?"
+    )
+    found = _read(tx, cipher, clause, (doctor_index(cipher, snils), since, limit))
+    return [document for document in found if document.contents.by_doctor is not None]
 
 
 def doctors(tx: Transaction, cipher: Cipher, state: DocumentState, limit: int) -> list[tuple[bytes, str]]:

@@ -38,7 +38,7 @@ document = Table(
     Index("document_uid", "uid", unique=True),
     Index("document_pair", "pair"),
     Index("document_patient", "patient_index"),
-    Index("document_any_doctor", "doctor_index"),
+    Index("document_any_doctor", "doctor_index", "changed_at"),
     Index("document_state_id", "state", "id"),
     Index("document_kind", "kind", "state", "id"),
     Index("document_changed", "state", "changed_at"),

@@ -19,6 +19,6 @@ Gosuslugi as registered documents. The modules are best read in this order:
 and `wrong_units` provide the output of `documents check`.
 
 - Commands: `medmost documents list|check|show|sign|templates`, `medmost dictionaries load|list`.
-- Pages: `/documents`. РЭМД calls the SOAP endpoint `/remd`.
+- Pages: `/documents`, and `/signing` for a doctor. РЭМД calls the SOAP endpoint `/remd`.
 - Tables: `document`, `dictionary`.
 """

@@ -1,38 +1,63 @@
-"""The doctor's workspace: review, download and sign one's own documents in batches.
+"""The doctor's workspace: review one's own documents, and sign them in the browser or in another program.
 
-Every request is limited to the SNILS of the signed-in account.
+Every request is limited to the SNILS of the signed-in account. The page's script, `signing.js`, submits its
+signatures to the same upload as a doctor does.
 """
 
 from __future__ import annotations
 
+import asyncio
 import io
 import re
-import time
 import zipfile
 from collections.abc import Sequence
+from itertools import islice
+from pathlib import Path
 from typing import Final
 
 import msgspec
 from litestar import Response, get, post
 from litestar.datastructures import UploadFile
+from litestar.exceptions import NotFoundException
 
 from medmost.auth.roles import Right
 from medmost.domain.errors import Fatal, MedmostError, Refused
-from medmost.features.federal.documents.cda.preview import read_preview
-from medmost.features.federal.documents.schemas import ListDocuments, ShowDocument, SignDocument
-from medmost.features.federal.documents.views import read_signature
-from medmost.features.records.pairs.schemas import NamePairs
-from medmost.i18n.formatting import format_value
-from medmost.store.channels.documents import OVERDUE_AFTER_SECONDS
+from medmost.features.federal.documents import uploads
+from medmost.features.federal.documents.cda.preview import Preview, abbreviated, read_preview
+from medmost.features.federal.documents.schemas import (
+    MAX_BATCH,
+    ListOwnDocuments,
+    OwnDocument,
+    OwnFile,
+    ShowOwnFiles,
+    SignDocument,
+)
+from medmost.features.federal.documents.signing_queue import document_changed_error
+from medmost.features.federal.documents.views import checked_signature
+from medmost.i18n.labels import Choices, Label
 from medmost.translation import gettext as _
-from medmost.web.guards import WebRequest, page_language
+from medmost.web.guards import WebRequest, content_security_policy
 from medmost.web.params import Ports, current_user
 from medmost.web.ports import ConsolePorts
 from medmost.web.rendering import render_screen
 
-MAX_BATCH: Final = 100
 _OWN_DOCUMENTS: Final = {"right": Right.OWN_DOCUMENTS}
-_DOCUMENT_ID: Final = re.compile(r"[0-9]{1,15}(?![0-9])")
+_DOCUMENT_ID: Final = re.compile(r"[0-9]{1,15}")
+_EXTENSIONS: Final = (
+    "chrome-extension://pfhgbfnnjiafkhfdkmpiflachepdcjod",  # Manifest V3
+    "chrome-extension://iifchhfnnmpdbibifmljnfjhpififfog",  # Manifest V2
+    "chrome-extension://epebfcehmdedogndhlcacafjaacknbcm",  # Opera and Yandex Browser
+    "moz-extension:",  # Firefox gives an extension a different address in each profile
+)
+"""The origins of CryptoPro's browser extensions, from which the vendor's script loads another one."""
+_STATE_LABELS: Final = Choices(
+    {
+        "signed": Label("signed", context="one document"),
+        "sent": Label("sent to REMD", context="one document"),
+        "registered": Label("registered", context="one document"),
+        "refused": Label("rejected by REMD", context="one document"),
+    }
+)
 
 
 class UploadResult(msgspec.Struct, frozen=True):
@@ -43,10 +68,35 @@ class UploadResult(msgspec.Struct, frozen=True):
     lacks_signing_time: bool = False
 
 
+class Row(msgspec.Struct, frozen=True):
+    """A document in the list. `highlights` maps its abnormal and corrected lines to their short forms."""
+
+    document: OwnDocument
+    preview: Preview
+    abnormal: list[str]
+    highlights: dict[str, str]
+
+    @property
+    def needs_attention(self) -> bool:
+        return bool(self.highlights or self.document.returned) or self.document.corrected_lines is not None
+
+
+def _row(document: OwnDocument) -> Row:
+    preview = read_preview(document.file.encode())
+    abnormal = preview.abnormal
+    lines = [*(document.corrected_lines or ()), *abnormal]
+    return Row(document, preview, abnormal, {line: abbreviated(line) for line in lines})
+
+
 def _snils(request: WebRequest) -> str:
     if snils := current_user(request).snils:
         return snils
     raise Fatal("MM-USER-SNILS", _("Your account has no SNILS. Contact an administrator."))
+
+
+def _plugin_script(ports: ConsolePorts) -> Path | None:
+    """Return the vendor's script if the installation has supplied it."""
+    return ports.plugin_script if ports.plugin_script and ports.plugin_script.is_file() else None
 
 
 async def _render(
@@ -55,51 +105,66 @@ async def _render(
     results: Sequence[UploadResult] = (),
     error: MedmostError | None = None,
 ) -> Response[str]:
-    snils = current_user(request).snils
-    queue = (await ports.run(ListDocuments(doctor=snils, limit=MAX_BATCH + 1))).rows if snils else []
-    rows = []
-    for line in queue[:MAX_BATCH]:
-        try:
-            document = await ports.run(ShowDocument(line.id, signer=snils))
-        except Fatal:  # the record has just changed, or it may no longer be shown
-            continue
-        rows.append((line, read_preview(document.file.encode())))
-    # A laboratory document does not contain the name of the study, so the heading comes from the record.
-    names = await ports.run(NamePairs([line.pair for line, __ in rows], study_date=True))
-    lang = page_language(request)
-    cutoff = time.time() - OVERDUE_AFTER_SECONDS
-    return render_screen(
+    queue = await ports.run(ListOwnDocuments(current_user(request).snils))
+    has_plugin = _plugin_script(ports) is not None
+    page = render_screen(
         request,
         "signing.html",
-        rows=rows,
-        studies={name.pair: [format_value(text, {}, lang) for text in name.about] for name in names},
-        has_more=len(queue) > MAX_BATCH,
-        overdue={line.id for line, __ in rows if line.made_at < cutoff},
+        rows=sorted(map(_row, queue.rows), key=lambda row: not row.needs_attention),
+        has_more=queue.has_more,
+        signed=queue.signed,
+        has_plugin=has_plugin,
         results=results,
         error=error,
+        state_labels=_STATE_LABELS,
     )
+    if has_plugin:
+        page.headers["content-security-policy"] = content_security_policy(*_EXTENSIONS)
+    return page
+
+
+async def _requested_files(request: WebRequest, ports: ConsolePorts) -> list[OwnFile]:
+    ids = {int(text) for text in request.query_params.getall("id", []) if _DOCUMENT_ID.fullmatch(text)}
+    if not 0 < len(ids) <= MAX_BATCH:
+        raise _batch_error()
+    return await ports.run(ShowOwnFiles(sorted(ids), _snils(request)))
 
 
 @get("/signing", include_in_schema=False, opt=_OWN_DOCUMENTS)
 async def signing(request: WebRequest, ports: Ports) -> Response[str]:
-    """List the doctor's unsigned documents with their previews, oldest first."""
+    """List the doctor's unsigned documents, starting with those that need attention, and the signed ones."""
     return await _render(request, ports)
+
+
+@get("/signing/cadesplugin_api.js", include_in_schema=False, opt=_OWN_DOCUMENTS)
+async def plugin_script(ports: Ports) -> Response[bytes]:
+    """Serve CryptoPro's script from the configuration directory."""
+    if (path := _plugin_script(ports)) is None:
+        raise NotFoundException
+    return Response(await asyncio.to_thread(path.read_bytes), media_type="text/javascript")
+
+
+@get("/signing/file", include_in_schema=False, opt=_OWN_DOCUMENTS)
+async def own_file(request: WebRequest, ports: Ports) -> Response[bytes]:
+    """Return the exact bytes of a document for the page's script, if it still awaits a signature."""
+    document, *__ = await _requested_files(request, ports)
+    if not document.is_waiting:
+        raise document_changed_error(document.id)
+    headers = {"content-disposition": f'attachment; filename="{document.id}.xml"'}
+    return Response(document.file.encode(), media_type="application/xml", headers=headers)
 
 
 @get("/signing/archive", include_in_schema=False, opt=_OWN_DOCUMENTS)
 async def archive(request: WebRequest, ports: Ports) -> Response[bytes] | Response[str]:
     """Download the selected documents as a ZIP archive. Each file is named after its document's ID."""
-    snils = _snils(request)
-    content = io.BytesIO()
-    ids = {int(text) for text in request.query_params.getall("id", []) if _DOCUMENT_ID.fullmatch(text)}
     try:
-        if not 0 < len(ids) <= MAX_BATCH:
-            raise _batch_error()
-        with zipfile.ZipFile(content, "w", zipfile.ZIP_DEFLATED) as files:
-            for id_ in sorted(ids):
-                files.writestr(f"{id_}.xml", (await ports.run(ShowDocument(id_, signer=snils))).file)
+        selected = await _requested_files(request, ports)
     except Fatal as error:
         return await _render(request, ports, error=error)
+    content = io.BytesIO()
+    with zipfile.ZipFile(content, "w", zipfile.ZIP_DEFLATED) as files:
+        for document in selected:
+            files.writestr(f"{document.id}.xml", document.file)
     headers = {"content-disposition": 'attachment; filename="documents.zip"', "cache-control": "no-store"}
     return Response(content.getvalue(), media_type="application/zip", headers=headers)
 
@@ -108,29 +173,24 @@ async def archive(request: WebRequest, ports: Ports) -> Response[bytes] | Respon
 async def upload(request: WebRequest, ports: Ports) -> Response[str]:
     """Accept many signatures, and report the result for each file. A bad file does not affect others."""
     snils = _snils(request)
-    files = [item for item in (await request.form()).getall("signature", []) if isinstance(item, UploadFile)]
-    if not 0 < len(files) <= MAX_BATCH:
+    fields = (await request.form()).getall("signature", [])
+    files = [(item.filename, await item.read()) for item in fields if isinstance(item, UploadFile)]
+    signatures = await asyncio.to_thread(lambda: list(islice(uploads.unpacked(files), MAX_BATCH + 1)))
+    if not 0 < len(signatures) <= MAX_BATCH:
         return await _render(request, ports, error=_batch_error())
-    results = []
-    for file in files:
-        try:
-            id_ = _document_id(file.filename)
-            signed = await ports.run(SignDocument(id_, await read_signature(file), signer=snils))
-        except (Refused, Fatal) as error:
-            results.append(UploadResult(file.filename, error))
-        else:
-            results.append(UploadResult(file.filename, None, signed.lacks_signing_time))
-    return await _render(request, ports, results)
+    return await _render(request, ports, [await _submit(ports, snils, *item) for item in signatures])
 
 
-def _document_id(file_name: str) -> int:
-    """Return the ID at the start of a name such as `17.xml.sig`, as signing tools name their output."""
-    if match := _DOCUMENT_ID.match(re.split(r"[/\\]", file_name)[-1]):
-        return int(match[0])
-    message = _("the file name must start with the document's ID, such as 17.xml.sig")
-    raise Refused(
-        "MM-DOC-SIGNATURE", _("signature rejected: {reason}").format(reason=message), reason=message.ru
-    )
+async def _submit(ports: ConsolePorts, snils: str, name: str, content: bytes | Refused) -> UploadResult:
+    if isinstance(content, Refused):
+        return UploadResult(name, content)
+    try:
+        signed = await ports.run(
+            SignDocument(uploads.document_id(name), checked_signature(content), signer=snils)
+        )
+    except (Refused, Fatal) as error:
+        return UploadResult(name, error)
+    return UploadResult(name, None, signed.lacks_signing_time)
 
 
 def _batch_error() -> Fatal:

@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
-from typing import Literal
+from collections.abc import Sequence
+from typing import Final, Literal
 
 from msgspec import Struct
 
 from medmost.operations.base import LocalizedText, Request, WriteOperation, operation
 from medmost.operations.rights import Right
+
+MAX_BATCH: Final = 100
+"""The number of documents that a doctor can read or sign at a time."""
 
 
 class DocumentLine(Struct, kw_only=True):
@@ -114,10 +118,70 @@ class ShowDocument(Request[DocumentFile]):
     kind: str | None = None
     key: str = ""
     pair: int | None = None  # the record to preview, instead of `kind` and `key`
-    signer: str | None = None  # if set, a document of any other doctor (SNILS) is reported as missing
 
     def exit_code(self, response: DocumentFile) -> int:
         return int(bool(response.lacks))
+
+
+class OwnDocument(Struct, kw_only=True):
+    """A document that awaits its doctor's signature.
+
+    `digest` is the SHA-256 hash of `file`. `study` contains the record's title and date. `corrected_lines`
+    are the lines of its text that the registered version does not have, or None if there is no such version.
+    If the doctor has signed this version before, `returned` is the cause, and `rejection` has REMD's reasons.
+    """
+
+    id: int
+    edition_name: LocalizedText
+    study: list[str]
+    made_at: float
+    is_overdue: bool
+    file: str
+    digest: str
+    corrected_lines: list[str] | None
+    returned: Literal["rejected", "changed"] | None
+    rejection: str
+
+
+class SignedDocument(Struct, kw_only=True):
+    """A document that its doctor has signed. `changed_at` is the time at which it reached its `state`."""
+
+    id: int
+    patient: str
+    study: list[str]
+    state: str
+    changed_at: float
+
+
+class OwnDocuments(Struct):
+    """A doctor's oldest unsigned documents, and the latest of those that were signed in the last week."""
+
+    rows: list[OwnDocument] = []
+    has_more: bool = False
+    signed: list[SignedDocument] = []
+
+
+@operation("documents.own", Right.OWN_DOCUMENTS)
+class ListOwnDocuments(Request[OwnDocuments]):
+    """List your unsigned and recently signed documents"""
+
+    signer: str = ""  # the doctor's SNILS
+
+
+class OwnFile(Struct, kw_only=True):
+    """A document's file. `is_waiting` is false if it is signed, or if its record has changed."""
+
+    id: int
+    file: str
+    is_waiting: bool
+
+
+@operation("documents.own_files", Right.OWN_DOCUMENTS)
+class ShowOwnFiles(Request[list[OwnFile]]):
+    """Get the files of your documents"""
+
+    ids: Sequence[int] = ()
+    signer: str = ""  # the doctor's SNILS
 
 
 class LackCount(Struct, kw_only=True):

@@ -45,6 +45,7 @@ from medmost.store.records import pairs, patients
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.replan import identifying_fields
+from medmost.sync.pairs.working_set import WorkingSet
 from medmost.translation import gettext as _
 
 MAX_PAGE_SIZE = 1000
@@ -152,9 +153,9 @@ async def show_document(app: App, request: ShowDocument) -> DocumentFile:
         Fatal MM-DOC-CONSENT: The patient has withdrawn consent.
         Refused MM-DOC-NONE: No document can be created from this record.
     """
-    if request.id is not None:
-        document = await app.database.read(
-            partial(_load_if_consented, app=app, id_=request.id, signer=request.signer)
+    if (id_ := request.id) is not None:
+        (document,) = await app.database.read(
+            lambda tx: load_if_consented(WorkingSet(tx, app.context), [id_])
         )
         disclose(View.RECORD, document.pair)
         return DocumentFile(
@@ -219,26 +220,30 @@ async def check_documents(app: App, request: CheckDocuments) -> DocumentCheck:
     return response
 
 
-def _load_if_consented(tx: Transaction, app: App, id_: int, signer: str | None) -> StoredDocument:
-    document = documents.by_id(tx, app.context.cipher, id_)
-    if document is None or signer not in (None, document.contents.doctor):
-        raise _not_found(id_)
-    if not is_authorized(tx, app.context, document):
-        raise Fatal(
-            "MM-DOC-CONSENT",
-            _(
+def load_if_consented(
+    work: WorkingSet, ids: Sequence[int], signer: str | None = None
+) -> list[StoredDocument]:
+    """Return documents for a user to read. With `signer`, those of any other doctor (SNILS) are missing.
+
+    Raises:
+        Fatal MM-DOC-GONE: A document does not exist.
+        Fatal MM-DOC-CONSENT: A patient has withdrawn consent.
+    """
+    found = documents.by_ids(work.tx, work.context.cipher, ids)
+    work.load(document.pair for document in found.values())
+    for id_ in ids:
+        if id_ not in found or signer not in (None, found[id_].contents.doctor):
+            raise Fatal("MM-DOC-GONE", _("document {id} does not exist").format(id=id_))
+        if not is_authorized(work, found[id_]):
+            message = _(
                 "consent is withdrawn or under review, so the file of document {id} is retained but withheld"
-            ).format(id=id_),
-        )
-    return document
+            )
+            raise Fatal("MM-DOC-CONSENT", message.format(id=id_))
+    return [found[id_] for id_ in ids]
 
 
 def _to_field_problem(problem: DataProblem) -> FieldLack:
     return FieldLack(field=problem.field, why={"ru": problem.ru, "en": problem.en})
-
-
-def _not_found(id_: int) -> Fatal:
-    return Fatal("MM-DOC-GONE", _("document {id} does not exist").format(id=id_))
 
 
 async def sign_document(app: App, request: SignDocument) -> Signed:
@@ -251,6 +256,9 @@ async def sign_document(app: App, request: SignDocument) -> Signed:
     document = await app.database.read(partial(documents.by_id, cipher=app.context.cipher, id_=request.id))
     if document is None or request.signer not in (None, document.contents.doctor):
         raise document_changed_error(request.id)
+    if document.contents.by_doctor is not None:
+        message = _("document {id} is already signed, and needs no other signature")
+        raise Fatal("MM-DOC-CHANGED", message.format(id=request.id))
     gost_only = app.config.environment.name == "production"
     try:
         signed = await sign(

@@ -317,8 +317,7 @@ def document_changed_error(id_: int) -> Fatal:
     return Fatal(
         "MM-DOC-CHANGED",
         _(
-            "document {id} is no longer waiting for a signature: it is signed, or its record has changed; "
-            "see medmost documents list"
+            "document {id} is no longer waiting for a signature: it is signed, or its record has changed"
         ).format(id=id_),
     )
 

@@ -45,9 +45,8 @@ def _filters(request: WebRequest) -> dict[str, Any]:
     return filters
 
 
-async def read_signature(upload: object) -> bytes:
-    """Return the contents of an uploaded signature. Raise Refused if it is missing, empty or too large."""
-    signature = await upload.read(MAX_SIGNATURE_BYTES + 1) if isinstance(upload, UploadFile) else b""
+def checked_signature(signature: bytes) -> bytes:
+    """Return the contents of an uploaded signature. Raise Refused if it is empty or too large."""
     if not 0 < len(signature) <= MAX_SIGNATURE_BYTES:
         raise invalid_signature(_("select a signature file (.sig, .p7s)"))
     return signature
@@ -123,8 +122,9 @@ async def file(ports: Ports, id_: Id) -> Response[bytes]:
 async def sign(request: WebRequest, ports: Ports, id_: Id) -> Response[str] | Redirect:
     """Accept an uploaded file with the doctor's signature."""
     upload = (await request.form()).get("signature")
+    content = await upload.read(MAX_SIGNATURE_BYTES + 1) if isinstance(upload, UploadFile) else b""
     try:
-        signed = await ports.run(SignDocument(id_, await read_signature(upload)))
+        signed = await ports.run(SignDocument(id_, checked_signature(content)))
     except (Refused, Fatal) as error:
         return await _render_list(request, ports, error)
     confirmation = "document_signed_without_time" if signed.lacks_signing_time else "document_signed"

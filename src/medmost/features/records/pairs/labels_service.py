@@ -3,28 +3,16 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection
-from typing import Any, Final
 
 from medmost.app import App
 from medmost.domain.record import POLICY
 from medmost.domain.states import View
-from medmost.features.common.service import available_fields, coded_value_labels, masked_key
+from medmost.features.common.service import available_fields, masked_key, record_summary
 from medmost.features.records.pairs.schemas import DescribePairs, MaskedRecord, NamePairs, RecordName
 from medmost.operations.viewer import disclose
 from medmost.store.records import pairs
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
-
-SUMMARY_FIELDS: Final = {
-    "visit": ("speciality_name", "starts_at"),
-    "result": ("title", "issued_at"),
-    "vaccination": ("infection", "date"),
-    "request": ("service_name", "submitted_at"),
-    "schedule": ("speciality_name", "doctor_last_name"),
-    "slot": ("starts_at",),
-    "organization": ("short_name",),
-}
-"""The fields of each kind that distinguish the records of one patient."""
 
 
 async def name_pairs(app: App, request: NamePairs) -> list[RecordName]:
@@ -32,19 +20,16 @@ async def name_pairs(app: App, request: NamePairs) -> list[RecordName]:
 
     def read(tx: Transaction) -> list[RecordName]:
         rows = pairs.by_ids(tx, app.context.cipher, request.pairs)
-        return name_rows(tx, app, rows.values(), study_date=request.study_date)
+        return name_rows(tx, app, rows.values())
 
     return await app.database.read(read)
 
 
-def name_rows(
-    tx: Transaction, app: App, rows: Collection[PairRow], *, study_date: bool = False
-) -> list[RecordName]:
+def name_rows(tx: Transaction, app: App, rows: Collection[PairRow]) -> list[RecordName]:
     """Return the labels that are not empty."""
     patient_names = _patient_labels(tx, app, list(rows), _short_name)
     names = [
-        RecordName(row.pair.id, patient_names.get(row.pair.id, ""), _summary(app, row, study_date))
-        for row in rows
+        RecordName(row.pair.id, patient_names.get(row.pair.id, ""), record_summary(app, row)) for row in rows
     ]
     labels = [name for name in names if name.person or name.about]
     disclose(View.LIST, *(name.pair for name in labels))
@@ -94,15 +79,3 @@ def _short_name(app: App, policy: PairRow) -> str:
     fields = available_fields(app, policy)
     initials = [f"{str(fields[name])[0]}." for name in ("first_name", "patronymic") if fields.get(name)]
     return " ".join([str(fields.get("last_name") or ""), *initials]).strip()
-
-
-def _summary(app: App, row: PairRow, study_date: bool) -> list[str]:
-    fields = available_fields(app, row)
-    code_labels = coded_value_labels(app, row.pair.kind)
-    if study_date or not fields.get("issued_at"):
-        fields = fields | {"issued_at": fields.get("taken_at")}
-
-    def text(name: str) -> Any:
-        return code_labels.get(name, {}).get(str(fields[name]), fields[name])
-
-    return [str(text(name)) for name in SUMMARY_FIELDS.get(row.pair.kind, ()) if fields.get(name)]

@@ -207,7 +207,6 @@ class NamePairs(Request[list[RecordName]]):
     """Get the patient name and a summary for each record"""
 
     pairs: Annotated[list[Annotated[int, Meta(ge=0, le=2**53)]], Meta(max_length=50)]
-    study_date: bool = False  # date a result by its study, instead of by its issue as the citizen sees it
 
 
 class MaskedRecord(Struct):

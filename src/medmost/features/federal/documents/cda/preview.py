@@ -8,11 +8,14 @@ from typing import Final
 import msgspec
 from lxml import etree
 
+from medmost.domain.marks import HEADLINE
 from medmost.features.federal.documents.cda.times import parse_date
 from medmost.systems.soap.envelope import text_of
 
-_ABNORMAL: Final = re.compile(r", (?:ниже|выше|отклонение от) нормы\b")
-"""The flags that `documents/narrative.xml` writes after a value."""
+_ABNORMAL: Final = re.compile(
+    r"(?:, референсный интервал .*)?, (?:(?P<low>ниже)|(?P<high>выше)|отклонение от) нормы\b"
+)
+"""The flags that `documents/narrative.xml` writes after a value and its reference range."""
 
 
 class Preview(msgspec.Struct, frozen=True):
@@ -23,9 +26,18 @@ class Preview(msgspec.Struct, frozen=True):
     sections: list[tuple[str, list[str]]]
 
     @property
+    def lines(self) -> list[str]:
+        return [line for _, lines in self.sections for line in lines]
+
+    @property
     def abnormal(self) -> list[str]:
-        """The lines with a value that the source system has flagged."""
-        return [line for _, lines in self.sections for line in lines if _ABNORMAL.search(line)]
+        """The lines with a value that the source system has flagged, or reported as critical."""
+        return [line for line in self.lines if _ABNORMAL.search(line) or line.startswith(HEADLINE)]
+
+
+def abbreviated(line: str) -> str:
+    """Return a line with a symbol in place of an abnormal value's reference range and flag."""
+    return _ABNORMAL.sub(lambda match: " ↓" if match["low"] else " ↑" if match["high"] else " (!)", line)
 
 
 def read_preview(file: bytes) -> Preview:

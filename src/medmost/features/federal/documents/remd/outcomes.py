@@ -279,17 +279,20 @@ def can_submit(tx: Transaction, context: Context, document: StoredDocument) -> b
     """Return whether a document may be sent to РЭМД or searched for there."""
     if document.state is DocumentState.REGISTERED:
         return can_serve_file(tx, context, document)
-    row = context.load_pairs(tx, [document.pair]).get(document.pair)
+    work = WorkingSet(tx, context)
+    work.load([document.pair])
+    row = work.rows.get(document.pair)
     if row is None or row.pair.closed or row.patient_index is None:
         return False
-    row_allowed = authorize(WorkingSet(tx, context), row.patient_index, row.pair) is Access.ALLOWED
-    return row_allowed and is_authorized(tx, context, document)
+    row_allowed = authorize(work, row.patient_index, row.pair) is Access.ALLOWED
+    return row_allowed and is_authorized(work, document)
 
 
-def is_authorized(tx: Transaction, context: Context, document: StoredDocument) -> bool:
+def is_authorized(work: WorkingSet, document: StoredDocument) -> bool:
     """Return whether the document may be disclosed: its patient consents, and its record is not on hold."""
-    row = context.load_pairs(tx, [document.pair]).get(document.pair)
-    return authorize(WorkingSet(tx, context), document.patient, row.pair if row else None) is Access.ALLOWED
+    work.load([document.pair])
+    row = work.rows.get(document.pair)
+    return authorize(work, document.patient, row.pair if row else None) is Access.ALLOWED
 
 
 def registered_versions(tx: Transaction, context: Context, row: PairRow) -> list[StoredDocument]:

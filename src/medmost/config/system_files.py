@@ -29,6 +29,8 @@ from medmost.systems.settings import Channel
 from medmost.translation import Message
 from medmost.translation import gettext as _
 
+_CONNECTOR_PATHS = (ONLY_REMARKS, CONNECTOR_LABEL, f"{ADDED}.codings")
+
 
 def systems_of(config: Config) -> dict[Side, SystemFile]:
     """Return the definition of the system on each side.
@@ -199,7 +201,7 @@ def _mapping_errors(side: Side, system: SystemFile, mapping: KindMapping) -> Ite
             ).format(kind=kind, title=field.title)
         prefix, __, name = path.at.partition(".")
         names = system.added_paths
-        if prefix == ADDED and name not in names and path.at not in (ONLY_REMARKS, CONNECTOR_LABEL):
+        if prefix == ADDED and name not in names and path.at not in _CONNECTOR_PATHS:
             available = ", ".join(f"{ADDED}.{member}" for member in names) or "–"
             yield _(
                 '{at} is not defined, but the field {field} of "{kind}" reads it; defined: {available}'

@@ -19,6 +19,7 @@ from medmost.upgrades import (
     offered_slots,
     route_streaks,
     slot_rows,
+    specialty_systems,
     unlinked_requests,
 )
 
@@ -47,6 +48,7 @@ STEPS: Final = (
     Step("upgrade.rejections", held_pairs.reopen_rejections, delays_start=True),
     Step("upgrade.episodes", episodes.store_time, delays_start=True),
     Step("upgrade.acknowledgments", acknowledgments.convert, delays_start=True),
+    Step("upgrade.specialty_systems", specialty_systems.convert),
     Step("upgrade.links", held_pairs.review_unchecked_links),
     Step("upgrade.quarantine", held_pairs.reread_quarantined),
     Step("upgrade.different_records", held_pairs.release_different_records),

@@ -14,7 +14,7 @@ from support.paths import ROOT, find_test_file
 
 DOMAIN_TESTS = """
 owner_candidates visibility appointment_table appointment_plans
-gap_rules clinic_precedence
+gap_rules clinic_precedence specialty_keys
 domain_texts merge pairing unconfirmed_writes identity safety_stops history values rate_limits retry_budget
 schedule evidence rollout double_entry bulkheads reassigned_pairs kinds typed paths mapping_row_paths
 stages waiting typos undo_snapshots contact_addresses restore_rules consent_rules xml_text

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Final
 
 from medmost.crypto.cipher import Cipher
 from medmost.domain.record import Fields, Side
+from medmost.domain.specialties import specialty_key
 from medmost.domain.states import Presence
 from medmost.store import settings
 from medmost.store.channels import availability
@@ -63,7 +64,7 @@ def offer_of(row: PairRow) -> Offer | None:
     if kind == "schedule" and fields["self_booking"] is not False:
         name = str(fields["schedule_id"])
         clinic = str(fields["organization_oid"])
-        return Offer(id_, kind, name, clinic, _open_until(fields), str(fields["speciality_code"] or ""))
+        return Offer(id_, kind, name, clinic, _open_until(fields), specialty_key(fields))
     if kind == "organization" and fields["active"]:
         return Offer(id_, kind, str(fields["oid"]))
     return None

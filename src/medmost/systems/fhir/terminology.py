@@ -13,6 +13,7 @@ from medmost.systems.fhir.datatypes import codes, copied, descendants, elements,
 NSI = "1.2.643.5.1.13.13."
 POSTS = f"{NSI}11.1002"
 DIAGNOSES = f"{NSI}11.1005"
+SPECIALTIES = f"{NSI}11.1066"
 SERVICES = f"{NSI}11.1070"
 VACCINES = f"{NSI}11.1078"
 TESTS = f"{NSI}11.1080"
@@ -58,6 +59,11 @@ def system_name(system: str) -> str:
     """Return the OID of a ministry dictionary or the usual URL of another system, however it is written."""
     name = system.removeprefix("urn:oid:").rstrip("/")
     return _ALIASES.get(name.rpartition("fhir.ru/ig/core/CodeSystem/")[2], name)
+
+
+def is_hl7(system: str) -> bool:
+    """Return whether a code system is one of HL7's. A code without a system is read as HL7's too."""
+    return not system or "hl7.org/" in system or system_name(system).startswith("2.16.840.1.113883.")
 
 
 def code_in(concept: Doc, system: str) -> str:

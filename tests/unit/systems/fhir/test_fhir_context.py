@@ -252,6 +252,7 @@ async def test_rows_with_the_same_name_get_their_methods(methods, names) -> None
     ("status", "text"),
     [
         ({"fastingStatusCodeableConcept": {"coding": [{"code": "NF"}]}}, ["Биоматериал взят не натощак"]),
+        ({"fastingStatusCodeableConcept": {"coding": [{"system": "urn:local", "code": "F"}]}}, []),
         ({"fastingStatusCodeableConcept": {"text": "Натощак"}}, ["Биоматериал взят натощак"]),
         ({"fastingStatusDuration": {"value": 12, "code": "h"}}, ["Биоматериал взят после 12 ч без еды"]),
         ({"fastingStatusCodeableConcept": {"coding": [{"code": "NG"}]}}, []),

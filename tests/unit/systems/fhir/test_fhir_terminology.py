@@ -77,6 +77,16 @@ async def clinic(tmp_path: Path) -> AsyncIterator[FhirClinic]:
             "Гемоглобин: гемолиз",
         ),
         (
+            {"interpretation": [coded("H", "urn:local")], "referenceRange": [{"high": {"value": 160}}]},
+            {"flag": None},
+            "Гемоглобин: отметка лаборатории: H",
+        ),
+        (
+            {"interpretation": [coded("H", "urn:local")], "referenceRange": [{"high": {"value": 140}}]},
+            {"flag": "high"},
+            None,
+        ),
+        (
             {"interpretation": [coded("LL", f"urn:oid:{NSI}99.2.257")]},
             {"flag": "low"},
             "Внимание, критическое значение: Гемоглобин 141 г/л\nГемоглобин: критически низкое значение",

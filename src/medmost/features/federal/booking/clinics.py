@@ -11,7 +11,7 @@ import msgspec
 from medmost.domain.record import Fields
 from medmost.domain.states import Presence
 from medmost.features.federal.booking.places import stored_organizations
-from medmost.features.federal.booking.posts import DISTRICT_POSTS, Post, is_general_polyclinic
+from medmost.features.federal.booking.posts import DISTRICT_POSTS, Posts, is_general_polyclinic
 from medmost.store.channels import availability
 from medmost.store.channels.availability import Offer
 from medmost.store.records import pairs
@@ -80,9 +80,9 @@ class OfferedRecords:
 
 
 class Clinics:
-    """Queries for clinics. `posts` maps EMIAS specialties to official job positions."""
+    """Queries for clinics."""
 
-    def __init__(self, context: Context, posts: Mapping[str, Post], records: OfferedRecords) -> None:
+    def __init__(self, context: Context, posts: Posts, records: OfferedRecords) -> None:
         self._context = context
         self._posts = posts
         self._records = records
@@ -132,14 +132,17 @@ class Clinics:
     ) -> ClinicList:
         specialities: dict[str, set[str]] = {}
         for oid, code in schedules:
-            if code in self._posts:
+            if self._posts.get(code):
                 specialities.setdefault(oid, set()).add(code)
         chains, offices = self._chains(tx, {*specialities, *oids})
         families: dict[str, list[str]] = {}
         for oid in specialities:
             families.setdefault(chains[oid][-1], []).append(oid)
-        district_codes = {code for code, post in self._posts.items() if post.id in DISTRICT_POSTS}
-        district = {oid for oid, codes in specialities.items() if codes & district_codes}
+        district = {
+            oid
+            for oid, codes in specialities.items()
+            if not DISTRICT_POSTS.isdisjoint(map(self._posts.id_of, codes))
+        }
         district |= {
             oid for oid, office in offices.items() if is_general_polyclinic(str(office.get("type") or ""))
         }

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable
 from functools import cache
 from typing import Final
 
@@ -11,8 +11,9 @@ import msgspec
 
 from medmost.domain.errors import Refused
 from medmost.domain.record import Fields, Side
+from medmost.domain.specialties import CODINGS, specialty_key
 from medmost.domain.states import Presence
-from medmost.features.federal.booking.posts import Post, load_posts
+from medmost.features.federal.booking.posts import Post, Posts, load_posts
 from medmost.store.channels import availability
 from medmost.store.database import Database
 from medmost.store.records import pairs
@@ -114,12 +115,11 @@ def _doctor_in_visit(visit: Fields, schedules: Iterable[Fields]) -> Fields:
     doctor: Fields = dict(
         zip(("doctor_last_name", "doctor_first_name", "doctor_patronymic"), names, strict=False)
     )
-    codes = {schedule.get("speciality_name"): schedule.get("speciality_code") for schedule in schedules}
+    by_specialty = {schedule.get("speciality_name"): schedule for schedule in schedules}
     specialty = visit.get("speciality_name")
-    return doctor | {
-        "doctor_snils": visit["doctor_snils"],
-        "speciality_code": specialty and codes.get(specialty),
-    }
+    colleague = by_specialty.get(specialty, {}) if specialty else {}
+    codes = {name: colleague.get(name) for name in ("speciality_code", "speciality_name", CODINGS)}
+    return doctor | {"doctor_snils": visit["doctor_snils"]} | codes
 
 
 class VisitDetails(msgspec.Struct, frozen=True):
@@ -135,7 +135,7 @@ class Places:
     """A lookup of the organizations and doctors of visits.
 
     Args:
-        posts: A function that returns the job positions by EMIAS specialty.
+        posts: A function that returns the job positions.
     """
 
     def __init__(
@@ -143,7 +143,7 @@ class Places:
         context: Context,
         database: Database,
         emias: System,
-        posts: Callable[[], Mapping[str, Post]] = load_posts,
+        posts: Callable[[], Posts] = load_posts,
     ) -> None:
         self._posts = cache(posts)
         self._context = context
@@ -168,7 +168,7 @@ class Places:
             visit,
             str(organization.get("short_name") or organization.get("full_name") or ""),
             doctor,
-            self._posts().get(str(doctor.get("speciality_code"))) if doctor else None,
+            self._posts().get(specialty_key(doctor)) if doctor else None,
         )
 
     def _doctor(self, tx: Transaction, visit: Fields) -> Fields | None:

@@ -11,6 +11,11 @@ fields:
   - {name: doctor_first_name, emias: {at: "actor[type=Practitioner].name[0].given[0]"}}
   - {name: doctor_patronymic, emias: {at: "actor[type=Practitioner].name[0].given[1]"}}
   - {name: speciality_code, emias: {at: "specialty[0].coding[0].code", as: whole text}}
+  - name: speciality_codings # with the positions of the doctor's PractitionerRoles
+    title: {ru: Коды специальности и должности, en: Speciality and position codes}
+    fhir: Schedule.specialty
+    data: none
+    emias: {at: medmost.codings, as: text}
   - {name: speciality_name, emias: {at: "specialty[0].text"}}
   - {name: organization_oid, emias: {at: "actor[type=Location].identifier.value"}}
   - {name: room, emias: {at: "actor[type=Location].display"}}

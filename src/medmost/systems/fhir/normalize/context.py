@@ -32,6 +32,7 @@ from medmost.systems.fhir.normalize.notes import specimen_notes
 from medmost.systems.fhir.normalize.observations import ResultRow, Specimen
 from medmost.systems.fhir.normalize.specimen_conditions import warnings_of
 from medmost.systems.fhir.normalize.vocabulary import specimen_type, stated_name
+from medmost.systems.fhir.terminology import SNOMED, is_hl7, system_name
 
 _ASKS_FOR_ORGANISM = re.compile(
     r"identifi|culture|organism|isolate|pathogen|посев|микроорганизм|возбудител|изолят|культур|идентифи",
@@ -143,7 +144,12 @@ def _fasting_status(collection: Doc) -> str:
     """Return whether the patient had fasted. Free text is omitted, because other reports can share it."""
     with suppress(UnreadableError):
         concept = element(collection, "fastingStatusCodeableConcept")
-        stated = [code for _, code in codes(concept)] + [label(concept).casefold()]
+        stated = [  # a local "F" can also mean "fed", but a word means the same in any system
+            code
+            for system, code in codes(concept)
+            if is_hl7(system) or system_name(system) == SNOMED or code.islower()
+        ]
+        stated.append(label(concept).casefold())
         if duration := element(collection, "fastingStatusDuration"):
             unit = _DURATION_UNITS.get(string(duration, "code") or string(duration, "unit"))
             return f"после {amount_text(duration, 'fastingStatusDuration')} {unit} без еды" if unit else ""

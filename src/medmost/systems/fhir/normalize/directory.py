@@ -5,11 +5,14 @@ from __future__ import annotations
 from functools import partial
 
 from medmost.domain.record import Doc
+from medmost.domain.specialties import ROLE, format_codings
+from medmost.systems.adapter.record import ADDED
 from medmost.systems.fhir.bundles import member
 from medmost.systems.fhir.comments import citizens_part
 from medmost.systems.fhir.contacts import address_text, keep_current_contacts
 from medmost.systems.fhir.datatypes import (
     by_preference,
+    codes,
     element,
     elements,
     fill_text,
@@ -23,8 +26,8 @@ from medmost.systems.fhir.graph import Graph, Normalized
 from medmost.systems.fhir.identifiers import CLINICS, INN, OGRN, SCHEDULE, current_identifier, put_first
 from medmost.systems.fhir.normalize.closed_actors import ends_before, has_closed_actor, is_closed
 from medmost.systems.fhir.normalize.owners import objects
-from medmost.systems.fhir.normalize.participants import is_vacant_role
-from medmost.systems.fhir.normalize.places import name_room, workplaces
+from medmost.systems.fhir.normalize.participants import current_posts, is_vacant_role
+from medmost.systems.fhir.normalize.places import name_room, of_type, workplaces
 from medmost.systems.fhir.normalize.visit_actors import set_doctor_and_place
 from medmost.systems.fhir.terminology import SNOMED, system_name
 
@@ -59,14 +62,47 @@ def schedule(record: Normalized, graph: Graph) -> None:
         doc["actor"] = sorted(actors, key=lambda actor: is_vacant_role(actor, doc, graph)) + places
     if horizon := period_days(element(doc, "planningHorizon")):
         doc["planningHorizon"] = horizon
+    codings = specialty_codings(doc)
+    if not codings or codings[0][0]:  # only the crosswalk explains a code without a system
+        codings += [(ROLE, post) for post in sorted(_doctor_posts(doc, graph))]
+    set_codings(doc, codings)
     for specialty in elements(doc, "specialty"):
         fill_text(specialty)
         # Gosuslugi has a numeric specialty code. The name is synchronized in any case.
-        specialty["coding"] = [
-            c
-            for c in elements(specialty, "coding")
-            if str(c.get("code")).isdigit() and system_name(string(c, "system")) != SNOMED
-        ]
+        specialty["coding"] = _numeric_codings(specialty)
+
+
+def _numeric_codings(concept: Doc) -> list[Doc]:
+    return [
+        coding
+        for coding in elements(concept, "coding")
+        if str(coding.get("code")).isdigit() and system_name(string(coding, "system")) != SNOMED
+    ]
+
+
+def specialty_codings(schedule: Doc) -> list[tuple[str, str]]:
+    """Return the system and the code of each numeric coding of a Schedule's first specialty."""
+    return [
+        (system_name(system), code)
+        for specialty in elements(schedule, "specialty")[:1]
+        for system, code in codes({"coding": _numeric_codings(specialty)})
+    ]
+
+
+def set_codings(schedule: Doc, codings: list[tuple[str, str]]) -> None:
+    if any(system for system, _ in codings):
+        schedule[ADDED] = schedule.get(ADDED, {}) | {"codings": format_codings(codings)}
+
+
+def _doctor_posts(schedule: Doc, graph: Graph) -> set[str]:
+    """Return the posts of the doctor that the mapping reads. A role among the actors decides them."""
+    actors = elements(schedule, "actor")
+    doctors = of_type(actors, "Practitioner")
+    if not doctors:
+        return set()
+    same = (actor for actor in doctors if actor.get("identifier") == doctors[0].get("identifier"))
+    role = next((actor for actor in same if graph.type_of(actor, schedule) == "PractitionerRole"), None)
+    return current_posts(role or doctors[0], schedule, graph, next(iter(of_type(actors, "Location")), {}))
 
 
 def _apply_closures(doc: Doc, actors: list[Doc], graph: Graph) -> None:

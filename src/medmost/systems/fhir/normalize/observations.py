@@ -269,6 +269,17 @@ def _is_confirmed_by_text(code: str, text: str) -> bool:
     )
 
 
+def _contradicts_value(code: str, row: ResultRow) -> bool:
+    """Return whether a local code cannot mean "high" or "low" like HL7's, given the value and its range."""
+    name = {"H": "high", "L": "low"}.get(_FLAGS.get(code, ""), "")
+    bounds = next(iter(elements(row.doc, "referenceRange")), {})
+    value = element(row.doc, "valueQuantity").get("value")
+    bound = element(bounds, name).get("value")
+    if not (isinstance(value, int | float) and isinstance(bound, int | float)):
+        return False
+    return value < bound if name == "high" else value > bound
+
+
 def _read_interpretations(row: ResultRow, observation: Doc, path: str) -> None:
     flags: dict[str, Doc] = {}
     for index, concept in enumerate(elements(observation, "interpretation")):
@@ -288,6 +299,9 @@ def _read_interpretations(row: ResultRow, observation: Doc, path: str) -> None:
         elif not code and (answer := vocabulary.answer(concept)):
             row.remarks.append(answer)
         elif not code and not label(concept) and (local := codes(concept)):
+            if _contradicts_value(local[0][1], row):
+                row.remarks.append(f"отметка лаборатории: {local[0][1]}")
+                continue
             flags[local[0][1]] = copied(concept)  # the mapping's dictionary decides, and may hold the record
         elif not code:
             row.remarks.append(required_label(concept, f"{path}.interpretation[{index}]"))

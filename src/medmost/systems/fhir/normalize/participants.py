@@ -64,6 +64,18 @@ def describe_doctor(doctor: Doc, container: Doc, graph: Graph, clinic: Doc | Non
         set_extension(doctor, _SEVERAL_POSTS, ", ".join(sorted(posts)))
 
 
+def current_posts(doctor: Doc, container: Doc, graph: Graph, clinic: Doc) -> set[str]:
+    """Return the posts of a doctor's current roles. Of several, those at `clinic` apply, if it has any."""
+    roles = [_role(doctor, container, graph)]
+    if not roles[0] and "lastUpdated" in element(person := _person(doctor, container, graph), "meta"):
+        stored = graph.referrers("PractitionerRole", "practitioner", person)
+        roles = [role for role in stored if _is_current(role, graph)]
+    posts = _posts_of(roles)
+    if len(posts) > 1 and (oid := string(element(clinic, "identifier"), "value")):
+        return _posts_at(oid, roles, container, graph) or posts
+    return posts
+
+
 def _is_current(role: Doc, graph: Graph) -> bool:
     return bool(role.get("active", True)) and not has_ended(role, graph.today)
 

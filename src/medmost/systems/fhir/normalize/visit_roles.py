@@ -7,6 +7,7 @@ from enum import Enum, auto
 
 from medmost.domain.record import Doc
 from medmost.systems.fhir.datatypes import codes, elements, label
+from medmost.systems.fhir.terminology import is_hl7
 
 _MAIN_CODES = frozenset({"PPRF", "ATND"})
 _ATTENDING_CODES = _MAIN_CODES | {"PRF", "PART", "REFT"}
@@ -64,4 +65,10 @@ def _is_standard(system: str) -> bool:
 
 
 def _codes(participant: Doc) -> set[str]:
-    return {code for role in elements(participant, "type") for _, code in codes(role)}
+    """Return the role codes. A local code with a name is left out: its "ENT" can be an otolaryngologist."""
+    return {
+        code
+        for role in elements(participant, "type")
+        for system, code in codes(role)
+        if is_hl7(system) or not label(role)
+    }

@@ -48,7 +48,9 @@ async def test_last_name_may_differ_if_both_numbers_match(tmp_path, details, is_
 
 
 def test_built_in_table_limits_pediatricians_and_gynecologists(tmp_path):
-    limits = {code: (post.min_age, post.max_age, post.sex) for code, post in load_posts(tmp_path).items()}
+    limits = {
+        code: (post.min_age, post.max_age, post.sex) for code, post in load_posts(tmp_path).listed.items()
+    }
     assert {code: limit for code, limit in limits.items() if any(limit)} == {
         "201": (None, 17, None),
         "46": (None, None, "female"),
@@ -147,7 +149,7 @@ async def test_attachment_excludes_only_other_district_clinics(tmp_path, attache
 
 
 def test_columns_with_an_installations_own_notes_limit_nothing(tmp_path):
-    post = load_posts(write_posts(tmp_path, "любой,1 год,17", "Пол,Возраст от,Возраст до"))["602"]
+    post = load_posts(write_posts(tmp_path, "любой,1 год,17", "Пол,Возраст от,Возраст до")).listed["602"]
     assert post.serves(40, "male")
     ignored, reason = read_posts(tmp_path)[1]
     assert "«Пол», «Возраст от», «Возраст до»" in ignored.en
@@ -157,11 +159,12 @@ def test_columns_with_an_installations_own_notes_limit_nothing(tmp_path):
 @pytest.mark.parametrize("columns", ["Возраст от,Возраст до (лет),Пол", "age_min,age_max,gender"])
 def test_limits_can_have_other_headers(tmp_path, columns):
     posts, warnings = read_posts(write_posts(tmp_path, "15,17,ж", columns))
-    assert (posts["602"].min_age, posts["602"].max_age, posts["602"].sex, warnings) == (15, 17, "female", [])
+    post = posts.listed["602"]
+    assert (post.min_age, post.max_age, post.sex, warnings) == (15, 17, "female", [])
 
 
 def test_notes_do_not_override_a_limit(tmp_path):
-    assert load_posts(write_posts(tmp_path, "м,ж", "Пол,sex"))["602"].sex == "female"
+    assert load_posts(write_posts(tmp_path, "м,ж", "Пол,sex")).listed["602"].sex == "female"
 
 
 @pytest.mark.parametrize(
@@ -195,11 +198,11 @@ async def test_patient_whom_the_clinic_cannot_serve_is_unattached(tmp_path, spec
 
 
 def test_unknown_age_or_sex_excludes_nothing(tmp_path):
-    assert load_posts(write_posts(tmp_path, "15,17,female"))["602"].serves(None, None)
+    assert load_posts(write_posts(tmp_path, "15,17,female")).listed["602"].serves(None, None)
 
 
 def test_limits_can_be_written_in_russian_by_a_spreadsheet(tmp_path):
-    post = load_posts(write_posts(tmp_path, "жен.,17.0, 15", "Sex,Max age (лет),min_age"))["602"]
+    post = load_posts(write_posts(tmp_path, "жен.,17.0, 15", "Sex,Max age (лет),min_age")).listed["602"]
     assert (post.min_age, post.max_age, post.sex) == (15, 17, "female")
 
 

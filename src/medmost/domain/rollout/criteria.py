@@ -168,6 +168,7 @@ class TrialStatistics(msgspec.Struct):
     days: float = 0.0
     step: float | None = None  # days at the current share; None before the rollout
     outages: dict[str, int] = msgspec.field(default_factory=dict)  # completed planned outages by side
+    sides: tuple[str, ...] = ("gosuslugi", "emias")  # those that medmost calls during the trial
     fresh_p95: float | None = None  # seconds from data entry to ingestion
     fresh_p99: float | None = None
     conflicts: int = 0  # conflicts that have been open for longer than allowed
@@ -301,7 +302,7 @@ def gate(program: TrialStatistics, profile: Profile) -> list[Condition]:
         *(() if program.step is None else (_elapsed("step", profile.step, program.step),)),
         *(
             _at_least("outages", side, profile.outages, program.outages.get(side, 0))
-            for side in ("gosuslugi", "emias")
+            for side in program.sides
         ),
         _at_most("conflicts", "", profile.conflicts, program.conflicts),
         _at_most("audit", "", profile.differences, program.differences),

@@ -5,12 +5,13 @@ from __future__ import annotations
 from msgspec.structs import replace
 
 from medmost.domain.kinds import DOUBLE_ENTRY_KINDS
-from medmost.domain.record import Fields, Observation
+from medmost.domain.record import Fields, Observation, Side
 from medmost.domain.rollout import double_entry
 from medmost.domain.rollout.criteria import ComparisonVerdict
 from medmost.domain.rollout.double_entry import RECORD
 from medmost.domain.rollout.stages import Stage
 from medmost.domain.states import Hold, Presence
+from medmost.store.channels import bookings
 from medmost.store.controls import comparisons, trials
 from medmost.store.controls.comparisons import VOID, WAITING, EntryComparison
 from medmost.store.controls.trials import Trial
@@ -77,11 +78,19 @@ def record_entry(
 
 
 def is_exempt(work: WorkingSet, row: PairRow) -> bool:
-    """Return whether a record needs no second entry, because only a disconnected clinic has it.
+    """Return whether a record needs no second entry, because medmost would not send it either.
 
+    Only a disconnected clinic has such a record, or its channel sends only what a citizen has requested.
     A record on Gosuslugi is never exempt. The stage holds its changes, so staff must enter them.
     """
-    return not has_had_copy(row.pair) and is_disconnected(work, row)
+    is_unrequested = bool(work.context.declared_kind(row.pair.kind).on_demand_sides)
+    return not has_had_copy(row.pair) and (is_unrequested or is_disconnected(work, row))
+
+
+def _is_reported_elsewhere(work: WorkingSet, row: PairRow) -> bool:
+    """Return whether the existing booking service reports a visit's changes to КУ ФЭР, unseen by medmost."""
+    is_forwarded = work.context.declared_kind(row.pair.kind).channel == "fer"
+    return is_forwarded and not bookings.is_booked_by_medmost(work.tx, row.pair.id)
 
 
 def _predates(observation: Observation, moment: float) -> bool:
@@ -155,7 +164,9 @@ def _open_comparison(
         )
         if not names:
             return  # the update only made this record match the other one
-    if is_exempt(work, row):
+    if is_exempt(work, row) or (
+        operation != "create" and source is Side.EMIAS and _is_reported_elsewhere(work, row)
+    ):
         return
     comparison = EntryComparison(
         kind=observation.kind,

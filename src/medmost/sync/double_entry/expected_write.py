@@ -10,6 +10,7 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from medmost.domain.kinds import SLOT_DESCRIPTION
 from medmost.domain.record import Fields, SideState
 from medmost.domain.rollout import double_entry
 from medmost.domain.rollout.criteria import ComparisonVerdict
@@ -79,6 +80,8 @@ def compare_values(
     names = comparison.fields
     if comparison.operation == "create":
         names = tuple(double_entry.non_empty(context.compared_fields(comparison.kind), entered, actual))
+    if kind.channel == "fer":  # the hub's request has no descriptions, so they are no part of the entry
+        names = tuple(name for name in names if name not in SLOT_DESCRIPTION)
     expected = round_trip(
         context.mappings[comparison.kind], comparison, {name: entered.get(name) for name in names}, target
     )

@@ -166,6 +166,8 @@ def _print_entry(entry: Entry) -> None:
         for title, planned, entered in value_rows(entry, lang()):
             rows.add_row(title, planned or "–", entered or "–")
         out.print(rows)
+    for title, lines in entry.document:
+        out.print("\n  ".join([title, *lines]))
     for verdict, label in entry.answers.items():
         out.print(f"{label[lang()]}: medmost entries judge {verdict} {entry.id}")
 

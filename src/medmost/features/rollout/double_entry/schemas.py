@@ -64,13 +64,15 @@ class Entry(EntryLine, kw_only=True):
 
     `would_write` (medmost's values) and `entered` (the user's values) are only included for users who are
     allowed to review the comparison. They are empty if they are `withheld` because of the user's role or a
-    missing consent.
+    missing consent. `document` contains the title and the lines of each section of the document that РЭМД
+    would get now.
     """
 
     answers: dict[str, LocalizedText]
     would_write: Fields | UnsetType | None = UNSET
     entered: Fields | UnsetType | None = UNSET
     reason: str | UnsetType = UNSET
+    document: list[tuple[str, list[str]]] = []
     codes: dict[str, dict[str, str]]
     withheld: bool = False
 

@@ -9,6 +9,7 @@ from typing import Annotated, Final
 import typer
 from rich.text import Text
 
+from medmost.domain.rollout.stages import Stage
 from medmost.features.rollout.stages.schemas import (
     CHANGE_DETAILS,
     ApproveStage,
@@ -104,9 +105,12 @@ def _change_stage(folder: Path | None, request: StageRequest, json: bool) -> Non
     ask_in_terminal(folder, request, json, always=isinstance(request, ApproveStage))
     code, result = perform(folder, request)
     proposed = result["proposed"].split(",") if "proposed" in result else []
-    if "visit" in result:
-        for warning in stage_warnings(load(folder), "visit", result["visit"], proposed):
-            warn(warning)
+    current = {kind: stage for kind, stage in result.items() if stage in tuple(Stage) and kind != "proposed"}
+    if current:
+        config = load(folder)
+        for kind, stage in current.items():
+            for warning in stage_warnings(config, kind, stage, proposed):
+                warn(warning)
     finish((code, result), json, at_terminal=print_stage_change)
 
 

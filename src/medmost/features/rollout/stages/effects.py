@@ -15,7 +15,7 @@ from medmost.i18n.system_titles import apply_system_titles
 from medmost.operations.effects import Effect, Loss
 from medmost.store.controls import stages
 from medmost.store.transaction import Transaction
-from medmost.translation import Message
+from medmost.translation import Message, join
 from medmost.translation import gettext as _
 
 _SUMMARIES: Final = {
@@ -94,6 +94,5 @@ def _stopped_bookings(tx: Transaction, app: App, change: StageChange) -> Iterato
         stage_warnings(app.config, change.kind, stage, may_have_slots=bool(slots and slots.stage.share))
         for stage in (change.current, change.stage)
     )
-    for warning in after:
-        if warning not in before:
-            yield Loss(f"{change.kind} bookings", warning.map(apply_system_titles))
+    if new := [warning for warning in after if warning not in before]:
+        yield Loss(f"{change.kind} bookings", join(" ", new).map(apply_system_titles))

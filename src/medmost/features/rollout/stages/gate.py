@@ -70,9 +70,17 @@ def profile_of(gate: GateSettings, kind: Kind) -> Profile:
 def required_operations(kind: Kind) -> tuple[str, ...]:
     """Return the operations that a trial must cover.
 
-    These are a create on each side that accepts new records, and an update in each direction.
+    These are a create on each side that accepts new records, and an update in each direction. Through
+    КУ ФЭР, medmost sees only the citizens' requests, so the clinic's entries have no counterpart.
     """
-    return (*(f"create {side.other[0]}->{side[0]}" for side in kind.creates), "update g->e", "update e->g")
+    writes = (
+        *(("create", side) for side in kind.creates),
+        ("update", Side.EMIAS),
+        ("update", Side.GOSUSLUGI),
+    )
+    return tuple(
+        f"{name} {side.other[0]}->{side[0]}" for name, side in writes if side not in kind.on_demand_sides
+    )
 
 
 def start_round(
@@ -131,11 +139,12 @@ def collect_statistics(tx: Transaction, context: Context, trial: Trial, stage: S
     statistics.days = (now - trial.began_at) / DAY
     statistics.step = (now - trial.stage_at) / DAY if 0 < stage.share < 100 else None
     statistics.outages = {Side.GOSUSLUGI.value: trial.outages_g, Side.EMIAS.value: trial.outages_e}
+    statistics.sides = tuple(side.value for side in BOTH if context.declared_kind(kind).is_remote(side))
     statistics.fresh_p95, statistics.fresh_p99 = (
         comparisons.lag(tx, kind, trial.round, share) for share in (0.95, 0.99)
     )
     statistics.conflicts = conflicts.count_open_before(tx, kind, now - profile.conflict_days * DAY)
-    statistics.differences = _count_unexplained(tx, trial)
+    statistics.differences = _count_unexplained(tx, trial, context.declared_kind(kind))
     return statistics
 
 
@@ -183,6 +192,8 @@ def evaluate(tx: Transaction, context: Context, gate: GateSettings, kind: str) -
         return result
     statistics = collect_statistics(tx, context, trial, stage)
     profile = recorded_profile(trial)
+    possible = required_operations(context.declared_kind(kind))  # the channel may have changed
+    profile = replace(profile, covered=tuple(name for name in profile.covered if name in possible))
     conditions = criteria.gate(statistics, profile)
     result.open = criteria.is_gate_open(conditions)
     result.conditions = [_describe_condition(condition) for condition in conditions]
@@ -248,15 +259,16 @@ def _find_pair_id(tx: Transaction, kind: str, side: Side, ref: str | None) -> in
     return pair_id_for(tx, kind, side.value, ref) if ref else None
 
 
-def _count_unexplained(tx: Transaction, trial: Trial) -> int | None:
+def _count_unexplained(tx: Transaction, trial: Trial, kind: Kind) -> int | None:
     """Count the last audit's unexplained differences. Return None if no audit has run in this round."""
     stored = settings.setting(tx, f"{AUDIT_SETTING_PREFIX}.{trial.kind}")
     differences = orjson.loads(stored) if stored else None
     if differences is None or differences["at"] < trial.began_at:
         return None
-    return int(differences["nobodys"]) + len(
-        set(differences["pairs"]) - comparisons.explained(tx, differences["pairs"])
-    )
+    explained = comparisons.explained(tx, differences["pairs"])
+    if kind.channel == "fer":  # the copy of a forwarded booking does not follow the clinic's later changes
+        explained |= {comparison.pair for comparison in comparisons.of_pairs(tx, differences["pairs"])}
+    return int(differences["nobodys"]) + len(set(differences["pairs"]) - explained)
 
 
 # ---------------------------------------------------------------- formatting

@@ -156,6 +156,9 @@ def _request_review(tx: Transaction, context: Context, trial: Trial, row: PairRo
         if planned.op == "delete"
         else round_trip(context.mappings[kind.name], comparison, planned.fields, state)
     )
+    if expected and kind.sole_writer_sides:  # a document also states the fields that only the clinic has
+        rules = context.mappings[kind.name].rule.fields
+        expected |= {rule.name: planned.fields.get(rule.name) for rule in rules if not rule.location(side)}
     remote_values = state.current or {}
     comparison = comparisons.save(tx, comparison)
     values = ComparedValues(

@@ -23,6 +23,14 @@ _BOOKINGS_WAIT: Final = _(
     "Citizens can still book the published slots, but their bookings, moves and cancellations do not reach "
     "EMIAS until you raise the stage of visits. Tell the clinics."
 )
+_NOBODY_BOOKS: Final = _(
+    "Citizens cannot book or cancel at this stage of visits, because gosuslugi.fer.forward names no "
+    "existing booking service."
+)
+_NO_BOOKINGS_TO_COMPARE: Final = _(
+    "The trial of visits has nothing to compare. Without an existing booking service, set the stage full."
+)
+_NO_CHANNEL: Final = _("The trial of {kind} has nothing to compare, because its channel is none.")
 MAX_FORECAST_DAYS: Final = 90
 _TOO_SLOW: Final = _(
     "At the current rate, the trial needs more than {days} days. You can link more patients, or set "
@@ -46,13 +54,25 @@ def stage_warnings(
     stage = Stage(current)
     will_write = any(Stage(name).share for name in (current, *proposed))
     channel = config.systems.gosuslugi.channels.get(kind)
-    has_booking_service = channel == "fer"
-    if kind == "visit" and stage.compares and not has_booking_service:
+    if channel == "none":
+        is_trial = any(Stage(name).compares for name in (current, *proposed))
+        return [_NO_CHANNEL.format(kind=kind)] if is_trial else []
+    if kind == "visit" and channel == "fer":
+        is_opening = will_write and not stage.share
+        return [] if is_opening else booking_warnings(config, stage)
+    if kind == "visit" and stage.compares:
         return [_SOME_BOOKINGS_NOT_SENT if stage.share else _BOOKINGS_NOT_SENT]
-    takes_bookings = kind == "visit" and may_have_slots and channel not in ("fer", "none")
-    if takes_bookings and not will_write:
+    if kind == "visit" and may_have_slots and not will_write:
         return [_BOOKINGS_WAIT]
     return []
+
+
+def booking_warnings(config: Config, stage: Stage) -> list[Message]:
+    """Return the warnings about a stage of visits that needs an existing booking service behind КУ ФЭР."""
+    if config.systems.gosuslugi.fer.forward:
+        return []
+    warnings = [] if stage.share else [_NOBODY_BOOKS]
+    return [*warnings, _NO_BOOKINGS_TO_COMPARE] if stage.compares else warnings
 
 
 def gate_warnings(

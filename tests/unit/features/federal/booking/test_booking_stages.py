@@ -26,6 +26,7 @@ from support.fakes.fer_hub import (
     visits,
 )
 from support.memory.app import MemoryEnv
+from support.memory.double_entry import DEMO, Clerks
 
 
 class ExistingService:
@@ -212,6 +213,30 @@ async def test_forwarded_bookings_are_compared_with_the_clinics_entries(tmp_path
         assert observation is not None
         assert (observation.doc or {})["Статус записи"] == "Отменена"
         assert len(env.emias.written("visit")) == 0
+
+
+async def test_forwarded_booking_needs_no_review(tmp_path):
+    async with booking_env(tmp_path) as (env, default_hub):
+        await env.link(ANNA)
+        staff = Clerks(env, DEMO)
+        await staff.stage("visit", "double-entry")
+        await env.database.write(lambda tx: tx.execute("UPDATE trial SET began_at = 0"))  # EMIAS' own clock
+        starts = at(None, 25)
+        hub = connect_hub(env, default_hub.client, forward=RespondingService(starts, "SUCCESS"))
+        await hub.identify(ANNA)
+        await hub.free_times()
+        await hub.book("x-7")
+        visit = {"policy_number": ANNA, "starts_at": starts, "ends_at": at(None, 26), "speciality_name": None}
+        visit |= dict.fromkeys(("comment", "cancel_reason", "visit_form", "patient_instructions"))
+        ref = env.emias.put("visit", record("visit", **visit, status="booked"))
+        await env.synchronize()
+        env.emias.edit("visit", ref, **record("visit", **visit, status="cancelled"))
+        await env.synchronize()
+        assert (len(await staff.comparisons("equal")), await staff.comparisons("waiting")) == (1, [])
+        await staff.record_audit("visit", {"emias": ref})
+        assert [item.holds for item in (await staff.gate("visit")).conditions if item.name == "audit"] == [
+            True
+        ]
 
 
 async def test_reading_the_lists_from_the_start_does_not_stop_bookings(tmp_path: Path) -> None:

@@ -15,10 +15,13 @@ from medmost.features.setup.checks.schemas import CheckedSystems, CheckFinding, 
 from medmost.terminal.config import load_command_config
 from medmost.terminal.execute import finish, perform
 from medmost.terminal.options import Config, Json
-from medmost.terminal.output import lang, localized, print_localized, print_wrapped
+from medmost.terminal.output import lang, localized, out, print_localized, print_wrapped
 from medmost.terminal.responses import typed
 from medmost.translation import Message
 from medmost.translation import gettext as _
+
+_ANSWERS = ("MM-CHECK-BOOKING", "MM-CHECK-DOCUMENTS", "MM-CHECK-DOCTORS")
+"""The findings that say whether a citizen can book and a result can be sent. They are always printed."""
 
 
 def check(
@@ -74,7 +77,7 @@ def print_findings(result: CheckedSystems, report: Path | None = None, *, show_a
     by_action: dict[str, list[CheckFinding]] = {}
     findings = [finding for finding in result.findings if show_all or not finding.minor]
     for finding in findings:
-        if show_all or finding.red or finding.severity != "ok":
+        if show_all or finding.red or finding.severity != "ok" or finding.code in _ANSWERS:
             action = localized(Message(finding.todo_ru, finding.todo_en)) if finding.todo_ru else ""
             by_action.setdefault(action, []).append(finding)
     for action in sorted(by_action, key=bool, reverse=True):
@@ -84,6 +87,8 @@ def print_findings(result: CheckedSystems, report: Path | None = None, *, show_a
             print_wrapped(f"{mark} ", message, prefix_style=color, style="bold red" if finding.red else "")
         if action:
             print_wrapped("    ", action)
+        for line in (line for finding in by_action[action] for line in finding.lines):
+            out.print(line, soft_wrap=True)
     counts = Counter(finding.severity for finding in findings)
     summary = _("Checks passed: {passed}, warnings: {warnings}, problems: {problems}")
     print_wrapped(

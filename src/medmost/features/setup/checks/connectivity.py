@@ -10,8 +10,9 @@ from __future__ import annotations
 import asyncio
 import time
 from collections import Counter
-from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
+from collections.abc import AsyncIterator, Awaitable, Callable, Container, Mapping
 from contextlib import aclosing
+from functools import cache
 from typing import Any, cast
 
 import msgspec
@@ -22,9 +23,11 @@ from medmost.domain.record import BOTH, Doc, Side
 from medmost.features.rollout.mappings.coverage import absence_warning, coverage_of
 from medmost.features.setup.checks.findings import CheckReport, FindingsBuilder
 from medmost.features.setup.checks.schemas import Severity
+from medmost.files.yaml_source import YamlSource
 from medmost.mapping.compiler import KindMapping
 from medmost.mapping.preview import REASONS
 from medmost.mapping.time_zones import SUPPORTED_ZONES
+from medmost.systems.adapter.definition.load import SHIPPED
 from medmost.systems.adapter.system import DeclarativeSystem
 from medmost.systems.channels import FederalRouter
 from medmost.systems.contract import Health, MayHideDeletes, Page, System, complete_record
@@ -51,6 +54,8 @@ NORMALLY_EMPTY = (
     "history[].origin",
 )
 """The fields that a sample often lacks although their paths are correct."""
+ESSENTIAL = ("snils",)
+"""A FHIR server that never has a SNILS probably states it under another identifier system."""
 MAX_INVALID_FRACTION = 0.5
 """If more than this fraction of a sample is invalid, the mapping is assumed to be wrong, not the records."""
 ERROR_FINDINGS = {
@@ -303,28 +308,52 @@ async def _check_sample(findings: FindingsBuilder, system: System, mapping: Kind
         )
     by_name = {f"{field}: {reason}": count for (field, reason), count in errors.items()}
     findings.add("SAMPLE", severity, message, kind=kind.name, fields=by_name)
-    _check_coverage(findings, mapping, records if kind.is_remote(system.side) else [])
+    standard_paths = _fhir_paths(kind.name) if isinstance(system, FhirSystem) else frozenset()
+    _check_coverage(findings, mapping, records if kind.is_remote(system.side) else [], standard_paths)
     return len(records)
 
 
-def _check_coverage(findings: FindingsBuilder, mapping: KindMapping, records: list[Doc]) -> None:
-    """Report the mapped fields that no record has. A wrong path looks the same as an unused field."""
+@cache
+def _fhir_paths(kind: str) -> frozenset[str]:
+    """Return the paths of a data type's built-in FHIR mapping, in the form that `coverage_of` reports."""
+    file = SHIPPED / "fhir-r4" / "kinds" / f"{kind}.yaml"
+    paths = {"cancelReason"}  # inherited, although a DiagnosticReport has no such element
+    for field in YamlSource(file).plain["fields"] if file.is_file() else ():
+        path = (field.get("emias") or {}).get("at", "")
+        paths |= {path, *(f"{path}[].{(row.get('emias') or {}).get('at')}" for row in field.get("rows", ()))}
+    return frozenset(filter(None, paths))
+
+
+def _check_coverage(
+    findings: FindingsBuilder, mapping: KindMapping, records: list[Doc], standard_paths: Container[str]
+) -> None:
+    """Report the mapped fields that no record has. A wrong path looks the same as an unused field.
+
+    There is nothing to correct if a path is among `standard_paths`, or if the records are never sent.
+    """
     kind = mapping.kind
     title = Message(kind.title_ru, kind.name)
     coverage = coverage_of(mapping, findings.side, records)
     absent = {field.field: field for field in coverage.fields if field.absent}
+    is_used = kind.channel != "none" or kind.is_policy
+    doubtful = {
+        name: field
+        for name, field in absent.items()
+        if is_used and (name in ESSENTIAL or field.at not in standard_paths)
+    }
     if warning := absence_warning(title, coverage):
-        is_minor = all(name in NORMALLY_EMPTY and not field.suggestion for name, field in absent.items())
+        is_minor = bool(doubtful) and all(
+            name in NORMALLY_EMPTY and not field.suggestion for name, field in doubtful.items()
+        )
         counts = dict.fromkeys(absent, 0)
-        findings.add("COVERAGE", "warning", warning, kind=kind.name, fields=counts, minor=is_minor)
+        severity: Severity = "warning" if doubtful else "ok"
+        findings.add("COVERAGE", severity, warning, kind=kind.name, fields=counts, minor=is_minor)
     if findings.side is Side.EMIAS and (label := absent.get("access_label")):
         message = _(
             "{kind}: no record in a sample of {count} has access_label ({path}), "
             "so nothing is withheld by label"
-        )
-        findings.add(
-            "LABELS", "warning", message.format(kind=title, count=len(records), path=label.at), kind=kind.name
-        )
+        ).format(kind=title, count=len(records), path=label.at)
+        findings.add("LABELS", "warning" if label.field in doubtful else "ok", message, kind=kind.name)
 
 
 def _format_errors(kind: Kind, error_counts: Counter[tuple[str, str]], lang: str) -> str:

@@ -22,6 +22,7 @@ class CheckFinding(Struct, frozen=True, kw_only=True):
         minor: Whether the warning is usually harmless, so that only `check --all` prints it.
         todo_ru: The recommended action in Russian. It is empty if the check passed.
         todo_en: The recommended action in English.
+        lines: The lines that the recommended action adds to a file.
     """
 
     code: str
@@ -35,6 +36,7 @@ class CheckFinding(Struct, frozen=True, kw_only=True):
     minor: bool = False
     todo_ru: str = ""
     todo_en: str = ""
+    lines: list[str] = []
 
     @classmethod
     def create(cls, *, message: Message, todo: Message = EMPTY, **fields: Any) -> CheckFinding:

@@ -17,6 +17,7 @@ from medmost.features.citizens.links.consent_terms import terms_of
 from medmost.features.daily_work.notifications.service import check_duty, check_hosts
 from medmost.features.federal.documents.dictionaries import store as dictionaries
 from medmost.features.setup.checks.access import check_broker, check_client_certificates
+from medmost.features.setup.checks.bookable import check_booking
 from medmost.features.setup.checks.clinic_api import check_clinic_api
 from medmost.features.setup.checks.connectivity import check
 from medmost.features.setup.checks.consents import (
@@ -27,7 +28,9 @@ from medmost.features.setup.checks.consents import (
 )
 from medmost.features.setup.checks.federal_services import check_services
 from medmost.features.setup.checks.findings import general_finding
+from medmost.features.setup.checks.merging import merge_warnings
 from medmost.features.setup.checks.schemas import CheckedSystems, CheckFinding, CheckSystems
+from medmost.features.setup.checks.sendable import check_sending
 from medmost.features.setup.checks.sign_in import check_sign_in
 from medmost.features.setup.checks.standbys import check_standbys
 from medmost.i18n.names import kind_label
@@ -73,6 +76,8 @@ async def _check_systems(app: App, progress: Progress) -> CheckedSystems:
     report.findings += await check_clinic_api(app)
     progress("check", 1, CHECK_STEPS)
     report.findings += await check_services(app)
+    report.findings += await check_booking(app)
+    report.findings += await check_sending(app)
     report.findings += check_client_certificates(app.config)
     report.findings += await check_sign_in(app)
     report.findings += await app.database.read(_stalled_routes)
@@ -107,7 +112,7 @@ async def _check_systems(app: App, progress: Progress) -> CheckedSystems:
         report.findings.append(
             general_finding("MM-CHECK-RESTART", message.format(files=", ".join(changed)), "warning", todo)
         )
-    return CheckedSystems(report.healthy, report.findings)
+    return CheckedSystems(report.healthy, merge_warnings(report.findings))
 
 
 def _stalled_routes(tx: Transaction) -> list[CheckFinding]:

@@ -1,0 +1,95 @@
+"""Check whether a result can be sent to РЭМД: its document is complete, and its doctor can sign it."""
+
+from __future__ import annotations
+
+from functools import partial
+from typing import Final
+
+from medmost.app import App
+from medmost.auth import store as accounts
+from medmost.domain.errors import MedmostError
+from medmost.domain.states import DocumentState
+from medmost.features.federal.documents.schemas import CheckDocuments
+from medmost.features.federal.documents.service import MAX_DOCTORS, check_documents
+from medmost.features.federal.documents.visibility import document_kinds
+from medmost.features.setup.checks.findings import general_finding
+from medmost.features.setup.checks.schemas import CheckFinding
+from medmost.operations.rights import Right
+from medmost.operations.viewer import VIEWER, viewer_may
+from medmost.store.channels import documents
+from medmost.store.channels.documents import DocumentFilter
+from medmost.store.transaction import Transaction
+from medmost.translation import Message, join, verbatim
+from medmost.translation import gettext as _
+
+DOCUMENTS: Final = "MM-CHECK-DOCUMENTS"
+DOCTORS: Final = "MM-CHECK-DOCTORS"
+SAMPLE_SIZE: Final = 50
+MAX_REASONS: Final = 3
+
+
+async def check_sending(app: App) -> list[CheckFinding]:
+    settings = app.config.systems.gosuslugi.remd
+    if settings.documents != "medmost" or not (kinds := document_kinds(app.context)):
+        return []
+    findings = [await _check_sample(app, kind) for kind in kinds]
+    if not settings.doctor_command:
+        findings.append(await app.database.read(partial(_check_doctors, app=app)))
+    return findings
+
+
+async def _check_sample(app: App, kind: str) -> CheckFinding:
+    title = app.context.kind(kind).title
+    advice = _("run medmost documents check for the details")
+    try:
+        result = await check_documents(app, CheckDocuments(kind=kind, limit=SAMPLE_SIZE))
+    except MedmostError as error:
+        message = _("{kind}: the documents cannot be checked ({code})").format(kind=title, code=error.code)
+        return general_finding(DOCUMENTS, message, "warning", advice)
+    total = result.whole + result.lacking + result.violating
+    parts = [
+        _("documents that can be signed: {count} of the latest {total}").format(
+            count=result.whole, total=total
+        )
+    ]
+    if not total:
+        parts = [_("no final record has been read yet, so the documents are not checked")]
+    if result.lacking:
+        parts.append(_("missing data: {count}").format(count=result.lacking))
+    if VIEWER.get() is None or viewer_may(Right.RECORDS):  # a reason can quote a record
+        parts += (
+            verbatim("{reason} × {count}").format(reason=Message.from_dict(lack.why), count=lack.records)
+            for lack in result.lacks[:MAX_REASONS]
+        )
+    if result.violating:
+        parts.append(_("violations of the ministry's rules: {count}").format(count=result.violating))
+    parts += map(Message.from_dict, result.package_errors)
+    message = verbatim("{kind}: {reason}").format(kind=title, reason=join("; ", parts))
+    if result.whole < total or result.package_errors:
+        return general_finding(DOCUMENTS, message, "warning", advice)
+    return general_finding(DOCUMENTS, message)
+
+
+def _check_doctors(tx: Transaction, app: App) -> CheckFinding:
+    cipher = app.context.cipher
+    with_account = {
+        documents.doctor_index(cipher, cipher.decrypt("account", account.name, None, account.snils).decode())
+        for account in accounts.list_accounts(tx)
+        if account.snils and account.disabled_at is None
+    }
+    count = sum(
+        bool(
+            documents.in_state(
+                tx, cipher, DocumentState.UNSIGNED, 1, chosen=DocumentFilter(doctors=frozenset([key]))
+            )
+        )
+        for key, __ in documents.doctors(tx, cipher, DocumentState.UNSIGNED, MAX_DOCTORS)
+        if key not in with_account
+    )
+    message = _("doctors who have documents to sign but no account: {count}").format(count=count)
+    if not count:
+        return general_finding(DOCTORS, message)
+    advice = _(
+        "find them with medmost documents list, and run medmost user add NAME --role doctor --snils SNILS"
+    )
+    return general_finding(DOCTORS, message, "warning", advice)

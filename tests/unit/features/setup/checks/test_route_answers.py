@@ -1,0 +1,123 @@
+"""`check` says whether a citizen can book and whether a result can be sent, in few warnings."""
+
+from __future__ import annotations
+
+from types import SimpleNamespace
+
+import pytest
+
+from medmost.auth import store as accounts
+from medmost.domain.record import Side
+from medmost.features.federal.booking.posts import load_posts
+from medmost.features.setup.checks.bookable import check_booking
+from medmost.features.setup.checks.cli import print_findings
+from medmost.features.setup.checks.connectivity import check
+from medmost.features.setup.checks.merging import merge_warnings
+from medmost.features.setup.checks.schemas import CheckedSystems
+from medmost.features.setup.checks.sendable import check_sending
+from medmost.store.controls import stages
+from medmost.systems.settings import FerSettings, RemdSettings
+from support.documents import clinic as documents
+from support.fakes.fer_hub import CHANNELS, CLINIC, booking_env, record
+from support.fakes.remd import Register
+from support.memory import fhir_clinic as fhir
+
+
+def app_of(env, folder, channels=CHANNELS, forward=""):
+    gosuslugi = SimpleNamespace(remd=RemdSettings(), fer=FerSettings(forward=forward), channels=channels)
+    config = SimpleNamespace(folder=folder, systems=SimpleNamespace(gosuslugi=gosuslugi))
+    drafts = documents.DRAFTS.get(env.engine)
+    return SimpleNamespace(context=env.context, database=env.database, config=config, drafts=drafts)
+
+
+async def test_printed_lines_make_the_other_schedules_bookable(tmp_path, capsys, monkeypatch):
+    monkeypatch.setenv("MEDMOST_LANG", "en")
+    async with booking_env(tmp_path) as (env, _):
+        (healthy,) = await check_booking(app_of(env, tmp_path))
+        assert (healthy.severity, healthy.en) == ("ok", "schedules that FER is offered: 1 of 1")
+        usual = {"organization_oid": CLINIC, "from_date": None, "to_date": None}
+        for number, fields in enumerate(
+            (
+                {"speciality_code": 7001, "speciality_name": "Флеболог, хирург"},
+                {"self_booking": False},
+                {"speciality_code": None, "speciality_name": None},
+            )
+        ):
+            env.emias.put("schedule", record("schedule", schedule_id=f"s{number}", **usual | fields))
+        await env.synchronize()
+        (finding,) = await check_booking(app_of(env, tmp_path))
+        assert finding.severity == "warning"
+        for part in ("1 of 4", "list the specialty: 1", "no specialty is stated: 1", "or held: 1"):
+            assert part in finding.en
+        print_findings(CheckedSystems(True, [finding]))
+        assert '\n,,7001,"Флеболог, хирург",,,\n' in capsys.readouterr().out
+
+        table = tmp_path / "kinds" / "crosswalks" / "post.csv"
+        table.parent.mkdir(parents=True)
+        table.write_text("\n".join(finding.lines).replace(",,7001", "122,122,7001"), encoding="utf-8")
+        posts = load_posts(tmp_path / "kinds")
+        assert (posts.id_of("602"), posts.id_of("7001"), posts.offers_official) == ("110", "122", True)
+        (finding,) = await check_booking(app_of(env, tmp_path))
+        assert ("2 of 4" in finding.en, finding.lines) == (True, [])
+
+        table.write_text("emias,code,gosuslugi\n602,110,110\n", encoding="utf-8")
+        assert (await check_booking(app_of(env, tmp_path)))[0].lines == ["7001,,"]
+
+
+async def test_schedules_without_a_free_slot_are_a_warning(tmp_path):
+    async with booking_env(tmp_path, hours=0) as (env, _):
+        (finding,) = await check_booking(app_of(env, tmp_path))
+    assert (finding.severity, finding.en.startswith("no citizen can book")) == ("warning", True)
+
+
+@pytest.mark.parametrize(
+    ("stage", "forward", "severities"),
+    [
+        ("double-entry", "", ["warning"]),
+        ("stopped", "", ["warning"]),
+        ("observe", "", ["ok"]),
+        ("double-entry", "http://127.0.0.1/fer", []),
+    ],
+)
+async def test_stage_that_stops_booking_is_reported(tmp_path, stage, forward, severities):
+    async with booking_env(tmp_path) as (env, _):
+        await env.database.write(lambda tx: stages.set_stage(tx, "visit", stage))
+        findings = await check_booking(app_of(env, tmp_path, forward=forward))
+    assert [finding.severity for finding in findings[1:]] == severities
+
+
+async def test_incomplete_documents_and_doctors_without_an_account_are_counted(tmp_path):
+    async with documents.clinic(tmp_path, remd=Register().at(tmp_path)) as env:
+        env.emias.put("result", documents.record("result", document_id="LAB-1"))
+        env.emias.put("result", documents.record("result", document_id="LAB-2", doctor_snils=None))
+        await documents.deliver(env)
+        app = app_of(env, tmp_path, documents.CHANNELS)
+        results, vaccinations, doctors = await check_sending(app)
+        assert [results.severity, vaccinations.severity, doctors.severity] == ["warning", "ok", "warning"]
+        assert "1 of the latest 2" in results.en
+        assert "SNILS" in results.en
+        assert doctors.en.endswith(": 1")
+
+        snils = env.context.cipher.encrypt("account", "vera", None, documents.DOCTOR.encode())
+        account = accounts.UserAccount(
+            name="vera", role="doctor", password="", created_at=0.0, created_by="", snils=snils
+        )
+        await env.database.write(lambda tx: accounts.add(tx, account))
+        assert (await check_sending(app))[-1].severity == "ok"
+
+
+async def test_unused_fhir_fields_are_no_warning_and_one_cause_is_one(monkeypatch):
+    card = fhir.patient()  # without a SNILS
+    clinic = fhir.FhirClinic(card, *fhir.directory(), fhir.slot(), fhir.report(), fhir.immunization())
+
+    async def hides_deletes(_kind):
+        return False
+
+    monkeypatch.setattr(clinic.system, "detects_deletes", hides_deletes)
+    findings = merge_warnings((await check(fhir.MAPPINGS, {Side.EMIAS: clinic.system})).findings)
+    warnings = {finding.code: finding for finding in findings if finding.severity == "warning"}
+    assert sum(finding.severity == "warning" for finding in findings) == len(warnings)
+    assert "MM-CHECK-LABELS" not in warnings
+    assert warnings["MM-CHECK-COVERAGE"].kind == "policy"
+    assert warnings["MM-CHECK-DELETES"].en.endswith("vaccination: polling cannot detect deleted records")
+    assert warnings["MM-CHECK-DELETES"].en.count("polling") == 1

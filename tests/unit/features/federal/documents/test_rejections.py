@@ -9,6 +9,7 @@ import pytest
 from msgspec.structs import replace
 
 from medmost.dispatch import run
+from medmost.domain.errors import Transient
 from medmost.domain.states import DocumentState
 from medmost.features.daily_work.status.collect import current_status
 from medmost.features.daily_work.status.connections import _channel_connection
@@ -16,11 +17,13 @@ from medmost.features.daily_work.status.warnings import concerns
 from medmost.features.daily_work.tasks.causes import advice_for
 from medmost.features.daily_work.tasks.schemas import ListTasks, ShowTask
 from medmost.features.federal.documents import signing_queue
+from medmost.features.federal.documents.channel import RemdChannel
 from medmost.features.federal.documents.remd.error_table import load_error_actions
 from medmost.features.federal.documents.schemas import ListDocuments
 from medmost.features.records.pairs.schemas import ReleasePair
 from medmost.store.channels import documents
 from medmost.store.records import pairs
+from medmost.translation import verbatim
 from support.console.server import app_of
 from support.documents.clinic import clinic, deliver, load_dictionaries, record, sign_all, waiting
 from support.documents.samples import samples
@@ -300,3 +303,21 @@ async def test_own_registration_is_not_taken_for_another_version(site: Site) -> 
     await site.register.work("CANT_REG_VERSION")
     await site.advance()
     assert (await site.env.states("result"), site.signatures) == ({"level": 1}, 1)
+
+
+async def test_interrupted_delivery_offers_only_the_current_values(
+    site: Site, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async def interrupted(*_: object) -> None:
+        raise Transient("MM-SYS-DOWN", verbatim("killed"), arrived=True)
+
+    with monkeypatch.context() as patch:
+        patch.setattr(RemdChannel, "write", interrupted)
+        ref = await site.add()
+    site.env.emias.edit("result", ref, conclusion="Исправлено")
+    for _ in range(3):
+        await site.advance(3601)
+        await site.register.work()
+    assert (await site.env.states("result"), site.signatures) == ({"level": 1}, 1)
+    (file,) = site.register.registered.values()
+    assert "Исправлено" in file.decode()

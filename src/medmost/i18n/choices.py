@@ -25,6 +25,7 @@ PAIR_STATE_LABELS: Final = Choices(
         "restricted": Label("withheld from the patient"),
         "recalled": Label("canceled before it was sent"),
         "not_connected": Label("clinic not connected"),
+        "channel": Label("not sent by the channel"),
         "discarded": Label("delivery discarded"),
         "closed": Label("closed"),
         "insurance": Label("FERZL differs"),

@@ -5,8 +5,9 @@ from __future__ import annotations
 from typing import Final
 
 from medmost.store import settings
+from medmost.store.filters import NO_FILTER
+from medmost.store.records import causes, pairs, suspicions
 from medmost.store.records import clinics as record_clinics
-from medmost.store.records import pairs, suspicions
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.causes import index_causes
 from medmost.sync.pairs.clinics import REVIEW_STATES, STATES_WITH_VALUES, index_listed
@@ -29,6 +30,16 @@ def classify_causes(tx: Transaction, context: Context, after: int) -> int | None
     ]
     index_causes(tx, context, rows, None)
     index_listed(tx, context, rows)
+    return _next_position(ids)
+
+
+def unlist_unsent(tx: Transaction, context: Context, after: int) -> int | None:
+    """End the tasks of the records that their channel never sends."""
+    kinds = [name for name, item in context.mappings.items() if item.kind.has_unsent_records]
+    if not kinds:
+        return None
+    ids = causes.page(tx, kinds, sorted(causes.STATES), NO_FILTER, after=after, limit=BATCH_SIZE)
+    index_causes(tx, context, pairs.by_ids(tx, context.cipher, ids).values(), None)
     return _next_position(ids)
 
 

@@ -53,6 +53,7 @@ STEPS: Final = (
     Step("upgrade.quarantine", held_pairs.reread_quarantined),
     Step("upgrade.different_records", held_pairs.release_different_records),
     Step("upgrade.unlinked_requests", unlinked_requests.schedule_reads),
+    Step("upgrade.unsent_records", indexes.unlist_unsent),
     Step("upgrade.suspicions", indexes.delete_stale_suspicions),
     Step("upgrade.listed_clinics", indexes.index_listed_clinics),
     Step("values.cleaned", leftover_values.clean),

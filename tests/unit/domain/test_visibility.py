@@ -10,15 +10,16 @@ from medmost.domain.appointments.answers import CANCELLED_BY_CLINIC
 from medmost.domain.canceled_results import as_shown
 from medmost.domain.merge import PlannedWrite, merge
 from medmost.domain.reasons import Reason
-from medmost.domain.record import BOTH, Observation, Pair, Problem, Reading, Side, SideState
+from medmost.domain.record import BOTH, Observation, Pair, Problem, Reading, Side, SideState, Suspicion
 from medmost.domain.retractions import plan_cancellation_first, plan_for_display, plan_retractions
-from medmost.domain.states import Hold, Presence
+from medmost.domain.states import Hold, Loss, Presence
 from medmost.domain.summaries import apply_summary, summarize, summary_of
 from medmost.domain.visibility import (
     Consent,
     Display,
     Visibility,
     is_outdated,
+    opens_no_task,
     shows_outdated_copy,
     shows_wrong_copy,
     visibility,
@@ -282,3 +283,32 @@ def test_cancellation_of_a_restricted_visit_is_sent_first_unless_the_clinic_has_
 def test_kept_copy_is_not_outdated_by_a_footer(keeps_copy):
     pair = delivered(RESULT, emias={"conclusion": "4.1\nЭто не диагноз."}, keeps_copy=keeps_copy)
     assert is_outdated(pair, RESULT) is not keeps_copy
+
+
+def lost(change):
+    return Suspicion(
+        version=1, digest=b"", read_at=0, due_at=0, opened_at=0, stated_seconds=0, lost=change, is_listed=True
+    )
+
+
+@pytest.mark.parametrize(
+    ("flags", "has_task"),
+    [
+        ({"holds": {Hold.DUPLICATE}}, False),
+        ({"suspicion": lost(Loss.CORRECTION)}, False),
+        ({"suspicion": lost(Loss.PATIENT)}, True),
+        ({"holds": {Hold.QUARANTINED}}, True),
+        ({"owner_unclear": True}, True),
+        ({"disputed": True}, True),
+        ({"disputed": True, "disowned": True}, True),
+        ({"lost_booking_until": 1.0}, True),
+        ({"requested": True}, True),
+    ],
+)
+def test_unsent_record_has_a_task_only_if_a_citizen_is_concerned(flags, has_task):
+    through_fer = replace(VISIT, channel="fer", on_demand_sides=(Side.GOSUSLUGI,))
+    pair = delivered(VISIT, **flags)
+    assert not opens_no_task(pair, through_fer)
+    pair.put(Side.GOSUSLUGI, SideState())
+    assert not opens_no_task(pair, VISIT)
+    assert opens_no_task(pair, through_fer) != has_task

@@ -62,7 +62,8 @@ async def test_record_without_channel_is_not_audit_finding(tmp_path: Path) -> No
         report = await audit(
             env.context, env.database, env.systems, ["policy"], lambda *_: None, pauses=(0.0, 0.0)
         )
-        assert (report.findings, report.foreign, report.kinds["policy"].level) == ([], [], 1)
+        counts = report.kinds["policy"]
+        assert (report.findings, report.foreign, counts.level, counts.unsent) == ([], [], 0, 1)
 
 
 async def test_other_kinds_use_exchange_channel(tmp_path: Path) -> None:

@@ -1,4 +1,4 @@
-"""Find the pairs that need a new plan because a clinic was connected or disconnected.
+"""Find the pairs that need a new plan because a clinic was connected or disconnected, or a channel changed.
 
 A city has hundreds of millions of them, so a change stores only the position of a scan. Each transaction
 advances the scans by a bounded number of rows (see `sync.rereads.connections`).
@@ -30,6 +30,7 @@ class Scan(msgspec.Struct, frozen=True, omit_defaults=True):
 
     `connected` lists the entries that were connected, and is empty for a disconnection. `after` is the last
     pair ID read. A scan of named clinics follows the clinic index, so its position includes `organization`.
+    A scan `for_channel` covers all clinics, and no disconnection cancels it.
     """
 
     kind: str
@@ -37,6 +38,7 @@ class Scan(msgspec.Struct, frozen=True, omit_defaults=True):
     connected: tuple[str, ...] = ()
     organization: str = ""
     after: int = 0
+    for_channel: bool = False
 
 
 def start_connection(tx: Transaction, kind: str, clinics: Collection[str]) -> None:
@@ -44,6 +46,11 @@ def start_connection(tx: Transaction, kind: str, clinics: Collection[str]) -> No
     named = tuple(oid for oid in clinics if oid != OTHERS)
     groups = [named, (OTHERS,)] if OTHERS in clinics else [named]
     _save(tx, [*_load(tx), *(Scan(kind, PairState.WITHHELD, group) for group in groups if group)])
+
+
+def start_channel_change(tx: Transaction, kind: str, states: Iterable[PairState]) -> None:
+    """Schedule the uncopied pairs in these states."""
+    _save(tx, [*_load(tx, locks=True), *(Scan(kind, state, for_channel=True) for state in states)])
 
 
 def start_disconnection(
@@ -55,7 +62,7 @@ def start_disconnection(
     """
     scans = [Scan(kind, state) for state in states]
     for scan in _load(tx):
-        if scan.kind != kind:
+        if scan.kind != kind or scan.for_channel:
             scans.append(scan)
         elif remaining := tuple(oid for oid in scan.connected if oid not in clinics):
             scans.append(replace(scan, connected=remaining))
@@ -67,12 +74,12 @@ def is_pending(tx: Transaction, kinds: Collection[str]) -> bool:
 
 
 def is_disconnecting(tx: Transaction, kinds: Collection[str]) -> bool:
-    return any(scan.kind in kinds and not scan.connected for scan in _load(tx))
+    return any(scan.kind in kinds and not (scan.connected or scan.for_channel) for scan in _load(tx))
 
 
 def connecting_kinds(tx: Transaction) -> set[str]:
-    """Return the kinds in which records of a connected clinic may still be withheld."""
-    return {scan.kind for scan in _load(tx) if scan.connected}
+    """Return the kinds in which records of a connected clinic or a new channel may not be queued yet."""
+    return {scan.kind for scan in _load(tx) if scan.connected or scan.for_channel}
 
 
 def take_batch(tx: Transaction, kinds: Collection[str]) -> set[int]:
@@ -86,7 +93,7 @@ def take_batch(tx: Transaction, kinds: Collection[str]) -> set[int]:
         candidates = [scan for scan in scans if scan.kind in kinds]
         if not candidates or len(ids) >= PAGE_SIZE:
             break
-        scan = min(candidates, key=lambda candidate: bool(candidate.connected))
+        scan = min(candidates, key=lambda candidate: bool(candidate.connected or candidate.for_channel))
         names_clinics = bool(scan.connected) and OTHERS not in scan.connected
         page, remainder = _page_by_clinic(tx, scan) if names_clinics else _page_by_state(tx, scan)
         ids.update(_affected(tx, scan, page))

@@ -13,7 +13,7 @@ from medmost.store.transaction import Transaction, query_in
 STATES: Final = frozenset(
     {PairState.AMBIGUOUS, PairState.QUARANTINED, PairState.REFUSED, PairState.INVALID, PairState.FOREIGN}
 )
-"""Every pair in one of these states has a row."""
+"""Every pair in one of these states has a row, unless its channel never sends it."""
 
 
 class PairCause(NamedTuple):
@@ -57,6 +57,12 @@ def delete(tx: Transaction, ids: Sequence[int]) -> None:
 def of_pairs(tx: Transaction, ids: Sequence[int]) -> dict[int, PairCause]:
     query = f"SELECT {', '.join(PairCause._fields)} FROM pair_cause WHERE pair IN (?…)"
     return {row[0]: PairCause(*row) for row in query_in(tx, query, (), ids)}
+
+
+def count_by_state(tx: Transaction, kind: str) -> dict[str, int]:
+    """Return the number of a kind's listed pairs in each of `STATES`."""
+    query = "SELECT COUNT(*) FROM pair_cause WHERE state = ? AND kind = ?"
+    return {state: tx.execute(query, (state.value, kind)).fetchone()[0] for state in sorted(STATES)}
 
 
 def page(

@@ -16,6 +16,7 @@ from medmost.domain.traffic.priorities import FIRST_HISTORY_RANK, URGENT_RANK, L
 from medmost.domain.traffic.rate_limits import MAX_FAST_RETRIES
 from medmost.domain.wait_reasons import (
     CONSENT_WAIT_REASONS,
+    DOCUMENT_WAIT_REASONS,
     REQUESTED_WAIT_REASONS,
     TRIAL_WAIT_REASONS,
     WaitReason,
@@ -364,11 +365,10 @@ def pending(tx: Transaction) -> dict[str, int]:
 def next_wake(tx: Transaction) -> float | None:
     """Return the earliest time at which a wait or a lease expires, or None.
 
-    The waits for a safety stop, a stage or a consent are ignored, because only users can end them.
+    The waits for a safety stop, a stage, a consent or a document are ignored, because users end them.
     """
-    held = ", ".join(
-        f"'{reason}'" for reason in (WaitReason.STOP, *TRIAL_WAIT_REASONS, *CONSENT_WAIT_REASONS)
-    )
+    reasons = (WaitReason.STOP, *TRIAL_WAIT_REASONS, *CONSENT_WAIT_REASONS, *DOCUMENT_WAIT_REASONS)
+    held = ", ".join(f"'{reason}'" for reason in reasons)
     times = tx.execute(
         "SELECT MIN(lease_until) FROM delivery WHERE state = 'in_flight' "
         f"UNION ALL SELECT MIN(not_before) FROM delivery WHERE {_IS_WAITING} AND reason NOT IN ({held})"

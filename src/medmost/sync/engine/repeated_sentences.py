@@ -62,7 +62,7 @@ class RepeatedSentences:
 
     async def review(self, *, waits: bool = True) -> bool:
         """Return whether any result was planned again. Pass `waits=False` if no poll is running."""
-        if RESULT not in self._context.mappings:
+        if RESULT not in self._context.mappings or self._context.declared_kind(RESULT).has_unsent_records:
             return False
         is_scanning, uncounted, confirmed = await self._database.read(_pending_work)
         now = self._context.clock.now()

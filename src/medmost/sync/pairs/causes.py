@@ -10,6 +10,7 @@ from medmost.domain.reasons import (
     UNLINKED_REQUEST,
     Reason,
     blocked_state,
+    identity_reason,
     loss_of,
     reported_reasons,
     review_reason,
@@ -17,7 +18,7 @@ from medmost.domain.reasons import (
 )
 from medmost.domain.record import BOTH, HiddenCause, Pair, bare_code
 from medmost.domain.states import PairState
-from medmost.domain.visibility import shows_outdated_copy, shows_wrong_copy
+from medmost.domain.visibility import is_never_sent, shows_outdated_copy, shows_wrong_copy
 from medmost.i18n.field_errors import error_code
 from medmost.logging import mask
 from medmost.mapping.invalid_values import unknown_code, without_row_numbers
@@ -77,6 +78,10 @@ def _cause(context: Context, row: PairRow, *, exposed: bool) -> str | None:
     if row.state in causes.STATES:
         if _is_rejected_version(context, row.pair):
             return Reason.CORRECTION_HELD
+        kind = context.declared_kind(row.pair.kind)
+        # Only the question of whose record it is needs an answer (rule: unsent-records-are-quiet).
+        if kind.personal and is_never_sent(row.pair, kind):
+            return identity_reason(row.pair)
         return review_reason(row.pair) or str(row.state)
     if exposed:
         return review_reason(row.pair) or "withdrawing"

@@ -13,18 +13,18 @@ from medmost.domain.errors import Fatal
 from medmost.domain.pairing import reset_side
 from medmost.domain.record import Side
 from medmost.domain.rollout.stages import Stage
-from medmost.domain.states import Hold
+from medmost.domain.states import Hold, PairState
 from medmost.store import settings
-from medmost.store.controls import stages
+from medmost.store.controls import connection_scans, stages
 from medmost.store.database import Database
 from medmost.store.history import journal
-from medmost.store.records import cursors, deliveries, pair_queries, pairs, refs
+from medmost.store.records import causes, cursors, deliveries, pair_queries, pairs, refs
 from medmost.store.transaction import Transaction
 from medmost.sync.commit import finish
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
-from medmost.systems.channels import EXCHANGE, EXCHANGE_CHANNELS
+from medmost.systems.channels import EXCHANGE, EXCHANGE_CHANNELS, ON_REQUEST_CHANNELS
 from medmost.translation import gettext as _
 
 BATCH = 500
@@ -45,8 +45,18 @@ def verify_channels(tx: Transaction, context: Context, channels: Mapping[str, st
             raise _channel_changed_error(kind, stored, configured)
         settings.set_setting(tx, f"channel.{kind}", configured)
         cursors.delete_cursor(tx, Side.GOSUSLUGI.value, kind)
+        _plan_again(tx, kind, stored, configured)
         entry = {"act": "channel", "kind": kind, "from": stored, "to": configured}
         journal.append(tx, context.writer, context.clock.now(), entry, [])
+
+
+def _plan_again(tx: Transaction, kind: str, stored: str, configured: str) -> None:
+    """Schedule the pairs that gain or lose a task or a delivery (rule: unsent-records-are-quiet)."""
+    was_unsent = stored in ON_REQUEST_CHANNELS
+    if was_unsent != (configured in ON_REQUEST_CHANNELS):
+        states = {*causes.STATES, PairState.IN_SYNC} if was_unsent else causes.STATES
+        counts = pair_queries.count_open(tx, kind)
+        connection_scans.start_channel_change(tx, kind, sorted(filter(counts.get, states)))
 
 
 def _channel_changed_error(kind: str, stored: str, configured: str) -> Fatal:

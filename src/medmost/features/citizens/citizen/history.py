@@ -15,7 +15,7 @@ from medmost.domain.rollout.stages import Stage
 from medmost.domain.states import DocumentState, PairState, Presence
 from medmost.domain.summaries import is_cancelled
 from medmost.domain.values.moscow_time import moscow_time
-from medmost.domain.visibility import is_on_display, shows_outdated_copy
+from medmost.domain.visibility import is_on_display, opens_no_task, shows_outdated_copy
 from medmost.domain.wait_reasons import WaitReason
 from medmost.features.citizens.citizen.policies import PolicyChoice
 from medmost.features.citizens.links.matching import person_of_holder
@@ -336,12 +336,13 @@ def _delivery_status(
     for reason, state in _BY_REASON.items():
         if reason in reasons:
             return state, sent_at
+    has_no_copy = row.state == PairState.IN_SYNC and pair.gosuslugi.presence != Presence.HERE
+    if has_no_copy or opens_no_task(pair, context.declared_kind(pair.kind)):
+        return "not_booked" if channel == "fer" else "clinic_only", sent_at
     if row.state in _BY_PAIR_STATE or reasons & NO_FIRST_COPY:
         unsent = "recalled" if Reason.RECALLED in reasons else "not_connected"
         return _BY_PAIR_STATE.get(row.state, unsent), sent_at
     if row.state == PairState.IN_SYNC:
-        if pair.gosuslugi.presence != Presence.HERE:
-            return "not_booked" if channel == "fer" else "clinic_only", sent_at
         if pair.emias.presence != Presence.HERE:
             return "portal_only", sent_at
         return (
@@ -382,13 +383,18 @@ def _missing_reason(
     lang: str,
 ) -> MissingReason:
     """Return the most severe reason that applies."""
-    channel = context.declared_kind(kind).channel
+    definition = context.declared_kind(kind)
+    channel = definition.channel
     if channel == "none":
         return MissingReason(kind, "not_sent")
     if cause := _obstacle_to_sending(kind, status)[1]:
         return MissingReason(kind, cause)
     states = [record.state for record in records if record.kind == kind]
-    undecided = [row for row in withheld if Reason.DISOWNED not in reasons_of(row.pair)]
+    undecided = [
+        row
+        for row in withheld
+        if Reason.DISOWNED not in reasons_of(row.pair) and not opens_no_task(row.pair, definition)
+    ]
     held = sum(row.pair.kind == kind and row.state in _HELD for row in undecided)
     if held := held + sum(state in ("checked", "correcting", "invalid", "refused") for state in states):
         return MissingReason(kind, "checked", count=held)

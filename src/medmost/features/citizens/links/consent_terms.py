@@ -103,6 +103,9 @@ _RETRACTIONS = _(
     "be another person's. No new medical data is sent"
 )
 """Not a phrase of the template, because a new phrase would change the digest of every custom template."""
+_SENT = _("{records}: stored and sent")
+_STORED_ONLY = _("{records}: only stored by the data controller, and not sent")
+_BOOKED_ONLY = _("{records}: all are stored, but only those booked through Gosuslugi are sent to FER")
 _FORWARDING = _("processing appointments that the citizen books through Gosuslugi. Legal basis: {basis}")
 _REQUESTS = _("forwarding open requests from Gosuslugi and returning their statuses. Legal basis: {basis}")
 _RETAINED_REQUESTS = _(
@@ -122,14 +125,23 @@ class _Writer:
         return fill(self._phrases[name], values)
 
     def records(self, *channels: str) -> list[str]:
-        """Return the descriptions of the kinds that use these channels, or of all kinds that are sent."""
+        """Return the descriptions of the kinds that use these channels."""
+        return [self._describe(kind) for kind in self._terms.sent_kinds if kind.channel in channels]
+
+    def stored_records(self) -> list[str]:
+        """Return a description of each stored kind. Unless everything is sent, each says whether it is."""
+        kinds = [kind for kind in self._terms.kinds if kind.personal]
+        if not any(kind.has_unsent_records for kind in kinds):
+            return [self._describe(kind) for kind in kinds]
+        remarks = {"none": _STORED_ONLY, "fer": _BOOKED_ONLY}
         return [
-            self.phrase(f"record_{kind.name}")
-            if f"record_{kind.name}" in self._phrases
-            else (kind.title.text(self._lang))
-            for kind in self._terms.sent_kinds
-            if not channels or kind.channel in channels
+            remarks.get(kind.channel, _SENT).format(records=self._describe(kind)).text(self._lang)
+            for kind in kinds
         ]
+
+    def _describe(self, kind: Kind) -> str:
+        name = f"record_{kind.name}"
+        return self.phrase(name) if name in self._phrases else kind.title.text(self._lang)
 
     def recipients(self) -> list[str]:
         return [
@@ -183,7 +195,7 @@ def consent_text(terms: Terms, template: Template, lang: Lang) -> str:
         "version": str(template.version),
         "operator": terms.legal.operator,
         "emias": writer.phrase("emias" if custom_title(Side.EMIAS) is None else "emias_replaced"),
-        "records": as_list(writer.records()),
+        "records": as_list(writer.stored_records()),
         "recipients": as_list(writer.recipients()),
         "continues": as_list(consequences.continues),
         "retained": as_list(consequences.retained),

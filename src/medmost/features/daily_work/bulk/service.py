@@ -58,7 +58,7 @@ from medmost.operations.effects import ASK, Damage, Effect, Loss, Unconfirmed, t
 from medmost.store.controls import bulk_proposals
 from medmost.store.controls.bulk_proposals import RELEASE_ACTION
 from medmost.store.controls.bulk_proposals import BulkProposal as StoredBulk
-from medmost.store.records import conflicts, deliveries, pairs
+from medmost.store.records import causes, conflicts, deliveries, pairs
 from medmost.store.records.conflicts import StoredConflict
 from medmost.store.transaction import Transaction
 from medmost.translation import gettext as _
@@ -499,8 +499,8 @@ def _eligible_items(tx: Transaction, app: App, request: ProposeBulk, kinds: list
         return {
             id_: kind
             for kind in kinds
-            for id_ in pairs.ids_in_states(
-                tx, [kind], MANUAL_REVIEW_STATES, MAX_RECORDS, record_filter=record_filter
+            for id_ in causes.page(
+                tx, [kind], MANUAL_REVIEW_STATES, record_filter, after=0, limit=MAX_RECORDS
             )
         }
     rows = deliveries.list_failed(tx, limit=MAX_RECORDS, kinds=kinds, record_filter=record_filter)

@@ -83,4 +83,5 @@ def _count_waiting(tx: Transaction, app: App, withheld: list[int]) -> int:
 
 
 def _sample(tx: Transaction, app: App) -> store.Sample:
-    return store.sample(tx, personal_kinds(app.context), app.drafts.catalog(tx).is_shown)
+    kinds = {name: app.context.declared_kind(name) for name in personal_kinds(app.context)}
+    return store.sample(tx, kinds, app.drafts.catalog(tx).is_shown)

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable
+from collections.abc import Callable, Iterable, Mapping
 from operator import attrgetter
 from typing import Final, NamedTuple
 
+from medmost.domain.kinds import Kind
+from medmost.domain.reasons import Reason
 from medmost.operations.results import Coverage
 from medmost.store.records import set_aside
 from medmost.store.transaction import Transaction, query_in
@@ -49,11 +51,11 @@ class Sample(NamedTuple):
     withheld: list[int]
 
 
-def sample(tx: Transaction, kinds: Collection[str], is_shown: Callable[[str], bool | None]) -> Sample:
+def sample(tx: Transaction, kinds: Mapping[str, Kind], is_shown: Callable[[str], bool | None]) -> Sample:
     """Count the EMIAS records of linked citizens, and those of them that Gosuslugi displays.
 
-    Restricted records and those of a clinic that is not connected are not counted. A copy that awaits an
-    update is not visible.
+    Restricted records, those that are never sent and those of a clinic that is not connected are not counted.
+    A copy that awaits an update is not visible.
     """
     query = (
         "SELECT policy_index, policy_pair FROM link WHERE state = 'active' AND policy_index > ? "
@@ -79,6 +81,8 @@ def sample(tx: Transaction, kinds: Collection[str], is_shown: Callable[[str], bo
     withheld = []
     for row in sorted(rows, key=attrgetter("kind", "state", "behind", "copy", "id")):
         if row.kind not in kinds or row.source != "here" or row.state == "closed":
+            continue
+        if kinds[row.kind].has_unsent_records and row.copy == "never" and row.cause != Reason.LOST_BOOKING:
             continue
         if row.state == "withheld":
             withheld.append(row.id)

@@ -29,6 +29,7 @@ EXCLUDED_STATES: Final = {
     "no_consent": _("Records not counted because there is no consent: {count}"),
     "foreign": _("Records not counted because they are not in the source system: {count}"),
     "withheld": _("Records not counted because they are withheld from the patient: {count}"),
+    "unsent": _("Records not counted because their channel does not send them: {count}"),
 }
 
 
@@ -72,6 +73,9 @@ def print_status(result: Status) -> None:
         {name: getattr(result.deliveries, name) for name in DELIVERIES}, DELIVERY_COUNT_LABELS
     )
     out.print(f"{translate('Delivery queue')}: {waiting or localized(_('all delivered'))}")
+    if result.unsigned:
+        message = _("Documents awaiting a doctor's signature: {count}. Details: medmost documents list")
+        print_localized(message.format(count=result.unsigned), style="yellow")
     if code := result.commits_stalled:
         message = _("The database does not commit, so nothing is read or sent: {code}")
         print_localized(message.format(code=code), style="bold red")
@@ -108,7 +112,7 @@ def _print_excluded(result: Status) -> None:
             print_localized(note.format(count=totals[name]))
     if kinds := [display_name(name) for name, counts in result.kinds.items() if counts.connecting]:
         message = _(
-            "The records of newly connected clinics are still being queued: {kinds}. "
+            "The records of newly connected clinics or channels are still being queued: {kinds}. "
             "If the service is stopped, run medmost sync"
         )
         print_localized(message.format(kinds=", ".join(kinds)), style="yellow")

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Collection, Mapping
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Any
 
 from msgspec import structs
 
+from medmost.domain.kinds import Kind
 from medmost.domain.marks import RESULT
 from medmost.domain.record import BOTH, Side
 from medmost.domain.rollout.stages import Stage
@@ -27,11 +28,13 @@ from medmost.features.daily_work.status.schemas import (
     SystemStatus,
     TemplateFailure,
 )
+from medmost.features.daily_work.status.unsent import count_unsent
 from medmost.features.daily_work.tasks import snapshot
 from medmost.features.daily_work.tasks.schemas import TaskCounts
 from medmost.features.federal.documents import template_errors
 from medmost.features.federal.documents.remd.blocked_organizations import active_blocks
 from medmost.store import settings
+from medmost.store.channels import documents
 from medmost.store.controls import (
     clinic_connections,
     connection_scans,
@@ -78,7 +81,7 @@ OMITTED_FIELDS = ("environment", "overloaded", "remote_time", "trouble", "client
 
 
 def kinds_status(
-    tx: Transaction, kinds: Iterable[str], now: float, next_poll: Mapping[str, float], *, with_refs: bool
+    tx: Transaction, kinds: Mapping[str, Kind], now: float, next_poll: Mapping[str, float], *, with_refs: bool
 ) -> dict[str, KindStatus]:
     """Return each kind's stage, counts by state and freshness, and optionally its held records.
 
@@ -95,8 +98,9 @@ def kinds_status(
     )
     connecting = connection_scans.connecting_kinds(tx) if has_withheld else set()
     findings = audit_findings.count_in_sync_pairs(tx)
-    for kind in kinds:
+    for kind, definition in kinds.items():
         by_state = counts.get(kind, {})
+        unsent = count_unsent(tx, definition, by_state)
         stage, safety_stop, paused = stages[kind]
         if stage.compares and (ignored := set_aside.count_pairs(tx, kind)):
             by_state[PairState.BEHIND] = by_state.get(PairState.BEHIND, 0) - ignored
@@ -109,7 +113,8 @@ def kinds_status(
         )
         not_connected = clinic_connections.count_withheld(tx, kind, connections[kind])
         total = sum(by_state.get(state, 0) for state in STATES)
-        by_state[PairState.IN_SYNC] = by_state.get(PairState.IN_SYNC, 0) - findings.get(kind, 0)
+        by_state |= {state: by_state[state] - count for state, count in unsent.items()}
+        by_state[PairState.IN_SYNC] = max(0, by_state.get(PairState.IN_SYNC, 0) - findings.get(kind, 0))
         statuses[kind] = KindStatus(
             stage=stage,
             pairs=total,
@@ -126,6 +131,7 @@ def kinds_status(
             connecting=kind in connecting,
             reviewed=result_review.count_reviewed(tx, total) if kind == RESULT else None,
             findings=findings.get(kind, 0),
+            unsent=unsent.total(),
             stale=[],
             unreadable_keys={
                 system: refs
@@ -271,7 +277,7 @@ def _iso(at: float) -> str:
 
 def stored_status(
     tx: Transaction,
-    kinds: Collection[str],
+    kinds: Mapping[str, Kind],
     now: float,
     next_poll: Mapping[str, float],
     *,
@@ -298,6 +304,7 @@ def stored_status(
         "drift": drift_status(tx),
         "deliveries": Deliveries(**deliveries.pending(tx)),
         "decided_conflicts": conflicts.decided_count(tx),
+        "unsigned": documents.count_unsigned(tx) if with_refs else 0,  # pages have it in the menu
         "upgrade_steps": upgrade_steps.count_unfinished(tx) if with_refs else 0,  # no page shows it
         "paused": paused,
         "rate_limited": rate_limited,
@@ -327,9 +334,8 @@ async def current_status(
 
     def read(tx: Transaction) -> dict[str, Any]:
         task_counts = read_tasks(tx, engine).counts
-        stored = stored_status(
-            tx, context.mappings, now, next_poll, with_refs=complete, task_counts=task_counts
-        )
+        kinds = {name: mapping.kind for name, mapping in context.mappings.items()}
+        stored = stored_status(tx, kinds, now, next_poll, with_refs=complete, task_counts=task_counts)
         return stored | {"channel_activity": _channel_activity(tx, engine, stored["kinds"])}
 
     state = await engine.database.read(read)

@@ -18,6 +18,7 @@ from medmost.features.daily_work.status.schemas import (
     SystemTraffic,
     Traffic,
 )
+from medmost.features.daily_work.status.unsent import count_unlisted
 from medmost.features.daily_work.tasks import snapshot
 from medmost.features.records.pairs.schemas import MANUAL_REVIEW_STATES
 from medmost.features.rollout.double_entry import review
@@ -56,14 +57,21 @@ async def show_counts(app: App, request: ShowCounts) -> dict[str, int]:
         open_items = Counter[str]()
         for group in (group for task in latest.tasks for group in task.groups):
             open_items[group.problem.cause] += group.size - group.waiting
+        by_kind = state_counts.by_kind(tx, "pair")
         role = Role(request.role or Role.VIEWER)
+        held = sum(by_kind.get(kind, {}).get(state, 0) for kind in kinds for state in MANUAL_REVIEW_STATES)
+        unlisted = sum(
+            count_unlisted(tx, app.context.declared_kind(kind), by_state).total()
+            for kind, by_state in by_kind.items()
+            if kind in kinds
+        )
         return {
             "tasks": latest.counts.open_by_role[role],
             "drift": open_items["drift"] + open_items["labels"],
             "links": open_items["link"],
             "notices": sum(not incident["acknowledged"] for incident in open_incidents),
             "conflicts": conflicts.count(tx, "open", kinds),
-            "waiting": state_counts.count(tx, "pair", MANUAL_REVIEW_STATES, kinds),
+            "waiting": held - unlisted,
             "dead": deliveries.count_failed(tx),
             "entries": comparisons.count(tx, review.OPEN_VERDICTS, request.organization, except_kinds=hidden),
             "documents": documents.count_unsigned(tx),

@@ -39,7 +39,7 @@ REVIEW_FILTERS: Final = {
 """The pair states that need an operator's decision, and the filter of the task list for each."""
 
 
-EXCLUDED_STATES: Final = ("no_consent", "foreign", "withheld")
+EXCLUDED_STATES: Final = ("no_consent", "foreign", "withheld", "unsent")
 
 
 DELIVERIES: Final = ("due", "in_flight", "waiting", "awaiting_answer", "dead")

@@ -52,6 +52,7 @@ class KindStatus(Struct, kw_only=True):
     `reviewed` is the number of `pairs` that an unfinished review after an upgrade has checked.
     `rechecking` means that a changed mapping is being applied to the stored records, while writes continue.
     `findings` counts the pairs that are not in `level` only because an audit has found a difference.
+    `unsent` counts the pairs that the channel never sends and that need no operator. No state includes them.
     """
 
     stage: str
@@ -80,6 +81,7 @@ class KindStatus(Struct, kw_only=True):
     reviewed: int | None = None
     rechecking: bool = False
     findings: int = 0
+    unsent: int = 0
 
     @property
     def is_scanning(self) -> bool:
@@ -178,6 +180,7 @@ class Status(Struct, kw_only=True):
     stalled_routes: list[StalledRoute] = []
     template_errors: list[TemplateFailure] = []
     rejected_organizations: list[RejectedOrganization] = []
+    unsigned: int = 0  # the documents that await a doctor's signature
     upgrade_steps: int = 0  # the unfinished ones
     channels: list[str] = []  # the federal services in use
     channels_without_address: list[str] = []

@@ -118,6 +118,7 @@ def _print_totals(result: AuditResult) -> None:
         "withheld": _(
             "Records not counted because they are withheld or their clinic is not connected: {count}"
         ),
+        "unsent": EXCLUDED_STATES["unsent"],
         "moving": _("Records not counted because they changed during the audit: {count}"),
     }
     for name, note in notes.items():

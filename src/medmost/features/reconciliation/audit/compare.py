@@ -422,5 +422,10 @@ def _initial_counts(kind: Kind, comparison: SqlComparison) -> KindCounts:
         if category in ("no_consent", "expired"):
             counts.increment(category, count)
     for category, count in comparison.count_without_confirmation().items():
-        counts.increment(one_sided_category(kind) if category == "rejected" else category, count)
+        if category == "rejected":
+            at_emias = comparison.count_valid_only_at_emias()
+            counts.increment(one_sided_category(kind, Side.EMIAS), at_emias)
+            counts.increment(one_sided_category(kind, Side.GOSUSLUGI), count - at_emias)
+        else:
+            counts.increment(category, count)
     return counts

@@ -242,7 +242,7 @@ class Confirmer:
             return ("differing", differing) if differing else ("level", [])
         (side, only), *_ = present.items()
         if is_valid_alone(kind, side, _fields(only)):
-            return one_sided_category(kind), []
+            return one_sided_category(kind, side), []
         is_released = kind.key_released(_fields(only))
         ref = only.observation.ref
         is_moved = is_released and known_pair is None and only.moved_to is not None

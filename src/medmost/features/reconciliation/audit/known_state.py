@@ -23,6 +23,7 @@ from medmost.domain.wait_reasons import (
     DOCUMENT_WAIT_REASONS,
     WaitReason,
 )
+from medmost.features.reconciliation.audit.schemas import UNSENT
 from medmost.store.records import causes, conflicts, deliveries, gaps, pair_queries, pairs, patients
 from medmost.store.records import refs as record_refs
 from medmost.store.transaction import Transaction
@@ -176,7 +177,7 @@ def explain_difference(
     if known_pair.awaits_repair or (has_gone_back and known_pair.state == PairState.WITHHELD):
         return None, list(fields)
     if known_pair.state in OPEN_STATES:
-        return known_pair.state, []
+        return open_state(kind, known_pair), []
     if waiting_for := _awaited_step(kind, known_pair):
         return waiting_for, []
     if what in ("differing", "neither_changed", "orphan") and fields and known_pair.gaps.issuperset(fields):
@@ -190,6 +191,12 @@ def explain_difference(
     return None, list(fields)
 
 
+def open_state(kind: Kind, known_pair: KnownPair) -> str:
+    """Return a pair's state, or `UNSENT` if it has no task because its channel never sends it."""
+    has_no_task = known_pair.state in causes.STATES and not known_pair.cause
+    return UNSENT if kind.has_unsent_records and has_no_task else known_pair.state
+
+
 def duplicate_owner(owners: Sequence[KnownPair]) -> KnownPair | None:
     """Return a pair that explains records with the same key, or None.
 
@@ -197,7 +204,8 @@ def duplicate_owner(owners: Sequence[KnownPair]) -> KnownPair | None:
     """
     if len(owners) > 1 and all(owner.state == PairState.WITHHELD for owner in owners):
         return owners[0]
-    return next((owner for owner in owners if owner.state == PairState.AMBIGUOUS), None)
+    held = [owner for owner in owners if owner.state == PairState.AMBIGUOUS]
+    return max(held, key=lambda owner: bool(owner.cause), default=None)
 
 
 def _awaited_step(kind: Kind, known_pair: KnownPair) -> str | None:
@@ -251,12 +259,14 @@ def cannot_be_created(kind: Kind, missing_at: Side) -> bool:
     return kind.source is missing_at or missing_at not in kind.creates
 
 
-def one_sided_category(kind: Kind) -> str:
-    """Return the report category for records that are valid on one side only.
+def one_sided_category(kind: Kind, side: Side) -> str:
+    """Return the report category for records that are valid although only `side` has them.
 
     This is normal if a side requests records on demand, so such records count as in sync. So does the
-    inactive copy of a removed organization.
+    inactive copy of a removed organization. A record that is never sent is not compared.
     """
+    if kind.has_unsent_records and side is Side.EMIAS:
+        return UNSENT
     return "level" if kind.on_demand_sides or kind.name == "organization" else "rejected"
 
 

@@ -102,6 +102,7 @@ _LABELS: Final[dict[str, Message]] = {
     "former": _("Replaced"),
     "moving": _("Changed during the audit"),
     "no_consent": _("No consent"),
+    "unsent": _("Not sent by the channel"),
     "expired": _("Past or beyond the history horizon"),
     "recalled": _("Unchanged since the last audit"),
     "from_list": _("Checked by the version in the list"),

@@ -106,6 +106,9 @@ class VerifiedSlice(msgspec.Struct, kw_only=True):
 
 REGISTRY_REMARKS = ("registry_unavailable", "registry_unsearchable")
 
+UNSENT: Final = "unsent"
+"""The category of the records that their channel never sends."""
+
 
 class KindCounts(msgspec.Struct, kw_only=True):
     """The number of objects of one kind in each category.
@@ -141,6 +144,7 @@ class KindCounts(msgspec.Struct, kw_only=True):
     former: int = 0  # records that another record replaced
     moving: int = 0  # changed between all reads, so the result is inconclusive
     no_consent: int = 0
+    unsent: int = 0  # the channel never sends them
     expired: int = 0
     recalled: int = 0  # identical to the last audit, so not mapped again
     from_list: int = 0  # details not fetched, because the listed version matches the stored version
@@ -188,6 +192,9 @@ class KindCounts(msgspec.Struct, kw_only=True):
 
     def enter_known(self, account: str, state: str) -> None:
         """Count a difference that an open pair state explains."""
+        if state == UNSENT:
+            self.unsent += 1
+            return
         self.increment(account)
         self.known = {**self.known, state: self.known.get(state, 0) + 1}
 

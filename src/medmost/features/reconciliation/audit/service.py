@@ -130,6 +130,7 @@ def _table_counts(report: AuditReport, kind: str) -> dict[str, int]:
         "known": sum(counts.known.values()),
         "foreign": counts.foreign,
         "withheld": counts.known.get("withheld", 0),
+        "unsent": counts.unsent,
         "moving": counts.moving,
         "level_copies": level_copies,
         "other_findings": new_orphans + wrong_copies + counts.document_lost + counts.slot_leaked,

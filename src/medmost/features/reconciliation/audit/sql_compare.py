@@ -367,6 +367,10 @@ class SqlComparison:
             what: n for what, n in counts.items() if what != "level"
         }
 
+    def count_valid_only_at_emias(self) -> int:
+        query = "SELECT count(*) FROM classified WHERE what = 'rejected' AND g IS NULL"
+        return int(self._db.run(query).fetchall()[0][0])
+
     def mismatches(self) -> Iterator[list[ComparedObject]]:
         """Yield the objects that are not in sync, in batches."""
         connection = self._db.connection

@@ -161,7 +161,7 @@ class RangeVerifier:
             return self._difference("invalid", record, row)
         if other.presence != Presence.HERE:
             if is_valid_alone(self._kind, self._side, reading.fields):
-                return one_sided_category(self._kind)
+                return one_sided_category(self._kind, self._side)
             return self._difference(MISSING_AT[self._side.other], record, row)
         records = {self._side: reading.fields, self._side.other: other.current or {}}
         copy = records[Side.GOSUSLUGI]
@@ -226,7 +226,7 @@ class RangeVerifier:
                 record_refs = {self._side: first, self._side.other: None}
                 verdicts.append(ComparedObject("duplicate", record_refs, {}, (), tuple(others)))
             elif is_valid_alone(kind, self._side, reading.fields):
-                verdicts.append(one_sided_category(kind))
+                verdicts.append(one_sided_category(kind, self._side))
             else:
                 verdicts.append(self._difference(MISSING_AT[self._side.other], observation, None))
         return verdicts

@@ -82,6 +82,9 @@ def print_migration(result: MigrationResult) -> None:
         return
     if result.recent_at:
         print_localized(_("The last 90 days were complete at {time}").format(time=at(result.recent_at)))
+    elif result.status.unsigned:
+        message = _("The last 90 days are not complete. The service sends each document when it is signed")
+        print_localized(message, style="yellow")
     compared = result.compared
     if not compared:
         print_localized(_("Audit skipped: no data type is in stage full yet"))

@@ -19,13 +19,14 @@ from medmost.domain.kinds import Kind
 from medmost.domain.merge import MergeResult
 from medmost.domain.record import BOTH, SYSTEM_NAMES, Side
 from medmost.domain.states import Presence
+from medmost.domain.visibility import is_never_sent, opens_no_task
 from medmost.features.reconciliation.migration.schemas import Fate, OutcomeGroup, SampleObject
 from medmost.features.rollout.mappings.coverage import Sample, absence_warning, coverage_of
 from medmost.files.tempdir import PrivateDirectory
 from medmost.queue.embedded import Wakeup
 from medmost.store.backends.sqlite import SqliteDatabase
 from medmost.store.database import Database
-from medmost.store.records import pairs
+from medmost.store.records import causes, pairs
 from medmost.store.records.pairs import PairRow
 from medmost.store.scratch_copy import copy_for_dry_run
 from medmost.store.transaction import Transaction
@@ -171,7 +172,9 @@ class _OutcomeClassifier:
         return ids[-1] if ids else None
 
     def _classify(self, row: PairRow, merged: MergeResult) -> None:
-        if row.state in OUTCOME_BY_STATE and not merged.writes:
+        if row.state in causes.STATES and opens_no_task(row.pair, self._kind):
+            self._add_to_group(row, merged, "unsent", None, ())
+        elif row.state in OUTCOME_BY_STATE and not merged.writes:
             what: Fate = OUTCOME_BY_STATE[row.state]  # type: ignore[assignment]  # every value is a valid Fate
             self._add_to_group(row, merged, what, None, merged.conflicts)
         elif merged.writes:
@@ -185,6 +188,10 @@ class _OutcomeClassifier:
         present_sides = [side for side in BOTH if row.pair.side(side).presence == Presence.HERE]
         if any(row.pair.side(side).current is None for side in present_sides):
             return "unread"
+        if is_never_sent(row.pair, self._kind):
+            return "unsent"
+        if present_sides == [Side.EMIAS] and self._kind.on_demand_sides and not self._kind.personal:
+            return "on_request"
         if len(present_sides) < 2:
             return "alone"
         return "link" if row.pair.id >= self._first_new_id else "level"

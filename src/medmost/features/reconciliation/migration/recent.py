@@ -94,7 +94,7 @@ class RecentRecords:
         return pause_seconds
 
     def _count_pending(self, tx: Transaction, read_at: float) -> int | None:
-        """Count the recent deliveries that need no user.
+        """Count the recent deliveries that are not held.
 
         Return None if no such kind is being written, or a connected clinic's records are not all queued.
         """

@@ -50,6 +50,8 @@ _LABELS: Final[dict[str, Message]] = {
     "no_consent": _("No consent"),
     "withheld": _("Withheld from the patient, or the clinic is not connected"),
     "alone": _("Valid in one system only"),
+    "unsent": _("Not sent by the channel"),
+    "on_request": _("Provided on request"),
     "unread": _("Not read yet"),
 }
 LABELS: Final = TitledTexts(_LABELS)

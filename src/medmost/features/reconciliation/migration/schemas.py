@@ -30,6 +30,8 @@ Fate = Literal[
     "no_consent",
     "withheld",
     "alone",
+    "unsent",
+    "on_request",
     "unread",
 ]
 """The outcome that a migration would have for an object.
@@ -44,6 +46,8 @@ Fate = Literal[
 - `no_consent`: the patient has not given consent.
 - `withheld`: the record must not be shown to the patient.
 - `alone`: the record is valid in one system only, for example because the other rejected it.
+- `unsent`: the channel never sends the record.
+- `on_request`: Gosuslugi requests the record when it needs it, as FER requests slots.
 - `unread`: a record has not been read yet.
 """
 

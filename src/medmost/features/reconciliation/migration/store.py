@@ -8,7 +8,6 @@ from typing import Final
 from medmost.domain.traffic.priorities import FIRST_HISTORY_RANK, Priority, last_rank
 from medmost.domain.wait_reasons import (
     CONSENT_WAIT_REASONS,
-    DOCUMENT_WAIT_REASONS,
     TRIAL_WAIT_REASONS,
     WaitReason,
 )
@@ -24,9 +23,12 @@ _HELD: Final = (
     WaitReason.STOP,
     WaitReason.PARENT,
     WaitReason.PREVIOUS_HOLDER,
-    *DOCUMENT_WAIT_REASONS,
+    WaitReason.FINAL,
 )
-"""The waits for a user or for another delivery. Like held records, they are not counted."""
+"""The waits for a user or for another delivery. Like held records, they are not counted.
+
+A document that awaits a signature or REMD is counted, because it is the ordinary way of every result.
+"""
 
 
 def count_recent(tx: Transaction, kinds: Sequence[str], read_at: float) -> int:

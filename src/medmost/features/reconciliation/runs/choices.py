@@ -60,7 +60,9 @@ PLAN_LABELS: Final = Choices(
         "no_consent": Label("no consent"),
         "withheld": Label("withheld from the patient, or the clinic is not connected"),
         "refuse": Label("not paired: a possible duplicate or a rejection"),
+        "on_request": Label("provided on request"),
         "unread": Label("not read yet"),
+        "unsent": Label("not sent by the channel"),
         "update": Label("update"),
     }
 )
@@ -88,6 +90,7 @@ AUDIT_LABELS: Final = Choices(
         "registry_unavailable": Label("not compared with REMD, which is unavailable"),
         "registry_unsearchable": Label("not compared with REMD, which rejects searches"),
         "unlisted": Label("not listed by the system"),
+        "unsent": Label("not sent by the channel"),
     }
 )
 """The counts and findings of an audit."""

@@ -61,7 +61,7 @@ class InvalidField(Struct, kw_only=True):
 
 def _shown_state(state: str, findings: list[str]) -> str:
     """Return the state to display. A record with a finding is not in sync, whatever is stored about it."""
-    return "finding" if findings and state in ("level", "closed") else state
+    return "finding" if findings and state in ("level", "closed", "channel") else state
 
 
 @schema_name("Line")
@@ -69,7 +69,8 @@ class PairSummary(Struct, kw_only=True):
     """A list entry for a pair. The key is masked.
 
     In the state `withheld`, `withheld_for` is `restricted`, `recalled` or `not_connected`. In the state
-    `refused`, it is `discarded` if an operator has discarded the delivery.
+    `refused`, it is `discarded` if an operator has discarded the delivery. It is `channel` if the channel
+    never sends the record, and no operator is needed.
     """
 
     pair: int

@@ -17,6 +17,7 @@ from medmost.domain.kinds import Kind, Style
 from medmost.domain.reasons import Reason, reasons_of, review_reason, review_reasons
 from medmost.domain.record import BOTH, POLICY, Pair, Problem, Side, SideState
 from medmost.domain.states import DeliveryState, PairState, View
+from medmost.domain.visibility import is_never_sent, opens_no_task
 from medmost.domain.wait_reasons import explain
 from medmost.features.common.service import (
     build_record_filter,
@@ -139,18 +140,22 @@ def pair_line(app: App, row: PairRow, values: bool = False) -> PairSummary:
         gosuslugi=gosuslugi,
         emias=emias,
         kind_title=kind_title(app, kind),
-        withheld_for=_withheld_for(row),
+        withheld_for=_withheld_for(app, row),
     )
 
 
-def _withheld_for(row: PairRow) -> str | None:
+def _withheld_for(app: App, row: PairRow) -> str | None:
+    kind = app.context.declared_kind(row.pair.kind)
+    is_held_without_task = row.state in causes.STATES and opens_no_task(row.pair, kind)
+    if is_held_without_task or (row.state == PairState.IN_SYNC and is_never_sent(row.pair, kind)):
+        return Reason.CHANNEL.value
     if row.state == PairState.REFUSED and Reason.DISCARDED in review_reasons(row.pair):
         return Reason.DISCARDED.value
     if row.state != PairState.WITHHELD:
         return None
     reasons = reasons_of(row.pair)
-    causes = (Reason.RESTRICTED, Reason.RECALLED, Reason.NOT_CONNECTED)
-    return next((cause for cause in causes if cause in reasons), Reason.RESTRICTED).value
+    possible = (Reason.RESTRICTED, Reason.RECALLED, Reason.NOT_CONNECTED)
+    return next((cause for cause in possible if cause in reasons), Reason.RESTRICTED).value
 
 
 def invalid_fields(app: App, pair: Pair, values: bool) -> list[InvalidField]:
@@ -242,7 +247,7 @@ def _build_card(tx: Transaction, app: App, row: PairRow, include_values: bool) -
         else "",
         remd_numbers=registry_numbers(tx, app.context, row),
         reasons=list(review_reasons(row.pair)),
-        withheld_for=_withheld_for(row),
+        withheld_for=_withheld_for(app, row),
         unsynchronized=[field.name for field in app.context.kind(kind_name).fields if field.only],
         has_patient=row.patient_index is not None,
         incoming={

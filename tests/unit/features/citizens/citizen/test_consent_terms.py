@@ -73,7 +73,10 @@ def test_consent_matches_every_combination_of_channels(lang: Lang) -> None:
             assert (title in " ".join(recipients)) == (title in read.text) == (name in enabled), channels
         to_remd = next((line for line in recipients if "РЭМД" in line), "")
         for kind, label in RECORDS[lang].items():
-            assert (label in " ".join(records)) == (channels[kind] != "none"), channels
+            (line,) = (line for line in records if label in line)
+            is_stored_only = bool(re.search("не передаются|not sent", line))
+            assert is_stored_only == (channels[kind] == "none") == (kind not in read.scope.sent), channels
+            assert bool(re.search("ФЭР|FER", line)) == (channels[kind] == "fer"), channels
             assert (label in to_remd) == (channels[kind] == "remd"), channels
         assert [("РЭМД" in line) for line in retained if documents in line] == [True] * ("remd" in enabled)
         assert all(any(text in line for line in retained) for text in (journal, decisions))

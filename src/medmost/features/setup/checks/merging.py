@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from medmost.features.setup.checks.schemas import CheckFinding
 
 _MERGED: Final = frozenset(
-    f"MM-CHECK-{name}" for name in ("COVERAGE", "DELETES", "LABELS", "OWN-CODES", "PROMISE", "UNNOTICED")
+    f"MM-CHECK-{name}" for name in ("COVERAGE", "DELETES", "LABELS", "OWN-CODES", "PROMISE")
 )
 
 

@@ -23,7 +23,7 @@ from medmost.systems.adapter.definition.capabilities import announces_everything
 from medmost.systems.adapter.definition.language import SystemFile
 from medmost.systems.adapter.id_lookups import CACHE_SECONDS
 from medmost.systems.fhir.concurrency import concurrent_searches
-from medmost.translation import Message, join
+from medmost.translation import Message, join, verbatim
 from medmost.translation import gettext as _
 
 _WITHIN: Final = {
@@ -42,10 +42,11 @@ async def show_unverified(app: App, _request: ShowUnverified) -> Unverified:
 
 
 async def check_unnoticed(findings: FindingsBuilder, app: App) -> None:
-    """Add a finding for each data type. It is a warning if its time is unlimited or cannot be met."""
+    """Add a finding for each data type. It is a warning if its time cannot be met."""
     ages = await app.verification.ages()
     latency = await response_seconds(app) if any(age.method == "verification" for age in ages) else 0.0
     needed = await app.database.read(partial(_pass_seconds, app=app, ages=ages, latency=latency))
+    without_deletes = []
     for kind, definition in app.verification.definitions.items():
         if not (groups := [age for age in ages if age.kind == kind]):
             continue
@@ -59,14 +60,16 @@ async def check_unnoticed(findings: FindingsBuilder, app: App) -> None:
             if days := await app.database.read(fitting_days):
                 problems.append(_("`audit.recent_days = {days}` would fit").format(days=days))
         if not reports_deletes(definition) and not definition.python:
-            problems.append(
-                _("deletions are never noticed: set `read.gone` if a missing record is a deleted one")
-            )
+            without_deletes.append(kind_label(kind))
         text = join("; ", [message, _promise(app, groups, definition), *problems])
         limits = {
             str(age.group): math.ceil(age.limit_seconds) for age in groups if age.limit_seconds is not None
         }
         findings.add("UNNOTICED", "warning" if problems else "ok", text, kind=kind, fields=limits)
+    if without_deletes:
+        reason = _("deletions are never noticed: set `read.gone` if a missing record is a deleted one")
+        text = verbatim("{kinds}: {reason}").format(kinds=join(", ", without_deletes), reason=reason)
+        findings.add("UNNOTICED", "warning", text)
 
 
 async def response_seconds(app: App) -> float:

@@ -1,7 +1,7 @@
 # Build from the root of the project:
 #   docker build -f deploy/Dockerfile --target production -t medmost .   for a server
 #   docker build -f deploy/Dockerfile -t medmost .                       with the simulator and the demo
-# Add --build-arg RULES=1 for the rules extra, with which `documents check` applies the ministry's rules.
+# Add --build-arg RULES=1 for the rules extra, with which medmost applies the ministry's rules.
 FROM python:3.11-slim-bookworm AS base
 RUN apt-get update && apt-get install --yes --no-install-recommends openssl libengine-gost-openssl \
     && rm -rf /var/lib/apt/lists/*

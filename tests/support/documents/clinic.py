@@ -89,7 +89,12 @@ def send_documents(
     own = folder / "documents"
     templates = load_editions(own) if own.is_dir() else EDITIONS
     drafts = DraftBuilder(
-        env.context, templates, editions, own_codes=own_codes, defaults_confirmed=defaults_confirmed
+        env.context,
+        templates,
+        editions,
+        own_codes=own_codes,
+        defaults_confirmed=defaults_confirmed,
+        rules_folder=folder / "rules",
     )
     DRAFTS[env.engine] = drafts
     signer = make_signer("ecdsa", *map(str, ecdsa_files(folder)))

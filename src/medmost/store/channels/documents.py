@@ -70,6 +70,7 @@ class DocumentContents(msgspec.Struct, frozen=True, kw_only=True):
     is_version_forbidden: bool = False  # РЭМД accepts no new version of the document
     source: DocumentSource | None = None  # release 0.10.0 stored none
     inputs: bytes = b""  # a hash of a rendering and its inputs, so that it need not be repeated
+    rules: str = ""  # the digest of the ministry's package that the file has passed
 
 
 class StoredDocument(msgspec.Struct, frozen=True, kw_only=True):

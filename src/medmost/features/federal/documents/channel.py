@@ -14,6 +14,7 @@ from contextlib import suppress
 from functools import partial
 
 import structlog
+from msgspec.structs import replace
 
 from medmost.domain.errors import Fatal, Refused, Stale, Transient
 from medmost.domain.record import Doc, Observation, Side
@@ -29,6 +30,7 @@ from medmost.features.federal.documents.remd.outcomes import RegisteredRecords, 
 from medmost.features.federal.documents.remd.reconcile import RegistryComparison
 from medmost.features.federal.documents.remd.registration import Registration
 from medmost.features.federal.documents.retry_rejected import RejectedRecords
+from medmost.features.federal.documents.rules.enforcement import RuleEnforcement
 from medmost.store.channels import documents
 from medmost.store.channels.documents import StoredDocument
 from medmost.store.database import Database
@@ -74,7 +76,8 @@ class RemdChannel:
         self._emias = emias
         self._gost_only = gost_only
         self._registered = RegisteredRecords(context, database)
-        self._rejected = RejectedRecords(context, database, drafts)
+        self._rules = RuleEnforcement(context, database, drafts)
+        self._rejected = RejectedRecords(context, database, drafts, self._rules)
         self._logged_errors: set[str] = set()
 
     async def changes(self, kind: str, cursor: Cursor | None) -> AsyncIterator[Page]:
@@ -83,6 +86,7 @@ class RemdChannel:
         Before that, retry rejected records whose document has changed, and search for lost РЭМД responses.
         """
         if self._emias is None:
+            await self._rules.review_waiting_files()
             await self._rejected.retry_changed(kind)
         if self._registration is not None:
             await self._registration.search_unconfirmed(kind)
@@ -128,6 +132,8 @@ class RemdChannel:
         """Create or load the document of a write. Rendering does not occupy the database's writer."""
         while True:
             plan = await self._plan(write)
+            if isinstance(plan.outcome, StoredDocument):
+                plan = replace(plan, outcome=await self._rules.approve(plan.outcome))
             if plan.changes_nothing:
                 return plan.outcome
             store = partial(signing_queue.store_plan, context=self._context, plan=plan)

@@ -7,6 +7,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from datetime import date, datetime
 from enum import Enum, auto
+from pathlib import Path
 from typing import Final
 
 import msgspec
@@ -44,6 +45,7 @@ from medmost.features.federal.documents.edition_choice import (
     SHOWN_ON_PORTAL,
     EditionCatalog,
 )
+from medmost.features.federal.documents.rules.validator import Validator
 from medmost.mapping.local_codes import report_codes, row_codes
 from medmost.store.channels import documents
 from medmost.store.records import pairs, patients
@@ -107,6 +109,7 @@ class DraftBuilder:
         own_codes: The official codes for the clinics' own codes and spellings.
         defaults_confirmed: Whether the organization has confirmed the built-in assumed values.
         signed_in_emias: Whether EMIAS creates the files, so that an edition needs no template.
+        rules_folder: The directory with the ministry's packages. Close `validator` after using them.
     """
 
     def __init__(
@@ -120,8 +123,10 @@ class DraftBuilder:
         own_codes: OwnCodes | None = None,
         defaults_confirmed: bool = False,
         signed_in_emias: bool = False,
+        rules_folder: Path | None = None,
     ) -> None:
         self.dictionary_cache = DictionaryCache()
+        self.validator = Validator(rules_folder, logs_errors=True)
         self.editions = editions
         self.own_codes = own_codes or OwnCodes()
         self._context = context
@@ -397,9 +402,15 @@ class DraftBuilder:
                     drafts[id_] = draft
         return drafts
 
-    def validate_pairs(self, tx: Transaction, ids: Iterable[int]) -> dict[int, tuple[DataProblem, ...]]:
-        """Return the validation errors of the `previews` of these pairs."""
-        return {id_: draft.problems for id_, draft in self.previews(tx, ids).items()}
+    async def violated_rules(self, draft: Draft) -> list[Message]:
+        """Return the ministry's rules that a draft's file violates. Call this outside a transaction."""
+        if not draft.body:
+            return []
+        return (await self.validator.validate(self.editions[draft.edition], draft.body)).violated_rules
+
+    async def packages(self) -> dict[str, str]:
+        """Return the digest of each edition's package of rules, for the editions that have one."""
+        return {number: digest for number in self.editions if (digest := await self.validator.digest(number))}
 
     def _kinds(self) -> dict[str, Kind]:
         return {name: mapping.kind for name, mapping in self._context.mappings.items()}

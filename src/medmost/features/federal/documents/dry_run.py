@@ -12,7 +12,7 @@ import msgspec
 from medmost.domain.rollout.stages import Stage
 from medmost.features.federal.documents.cda.render import DataProblem
 from medmost.features.federal.documents.dictionaries import store as dictionaries
-from medmost.features.federal.documents.drafts import DraftBuilder
+from medmost.features.federal.documents.drafts import Draft, DraftBuilder
 from medmost.features.federal.documents.visibility import document_kinds
 from medmost.features.rollout.stages.schemas import DocumentLack, PlannedCounts
 from medmost.store import settings
@@ -41,16 +41,17 @@ class PlannedDocuments:
         self._drafts = drafts
         self._cache: dict[str, ValidationResults] = {}
         self._cache_cleared_at = 0.0
-        self._dictionaries: object = None
+        self._sources: object = None  # the dictionaries and packages of the cached results
 
     async def check(self) -> None:
         """Render the documents of new and changed records, and store the updated counts."""
         database = self._engine.database
         now = self._engine.context.clock.now()
         stages, loaded = await database.read(lambda tx: (kind_stages.stages(tx), dictionaries.loaded(tx)))
-        if loaded != self._dictionaries or now - self._cache_cleared_at > AGAIN_SECONDS:
+        sources = loaded, await self._drafts.packages()
+        if sources != self._sources or now - self._cache_cleared_at > AGAIN_SECONDS:
             self._cache = {}
-            self._dictionaries = loaded
+            self._sources = sources
             self._cache_cleared_at = now
         for kind in document_kinds(self._engine.context):
             if stages[kind].stage != Stage.SHADOW:
@@ -66,7 +67,8 @@ class PlannedDocuments:
             unchecked = [id_ for id_ in planned if id_ not in results]
             for start in range(0, len(unchecked), BATCH_SIZE):
                 batch = unchecked[start : start + BATCH_SIZE]
-                errors = await database.read(partial(self._drafts.validate_pairs, ids=batch))
+                drafts = await database.read(partial(self._drafts.previews, ids=batch))
+                errors = {id_: await self._errors_of(draft) for id_, draft in drafts.items()}
                 results |= {id_: (planned[id_], errors.get(id_)) for id_ in batch}
             self._cache[kind] = results
             if unchecked or len(results) != len(previous):
@@ -76,6 +78,10 @@ class PlannedDocuments:
                 await database.write(
                     partial(settings.set_setting, name=f"{SETTING_PREFIX}.{kind}", value=counts)
                 )
+
+    async def _errors_of(self, draft: Draft) -> tuple[DataProblem, ...]:
+        rules = await self._drafts.violated_rules(draft)
+        return (*draft.problems, *(DataProblem("", *rule) for rule in rules))
 
 
 def _summarize(now: float, results: Sequence[tuple[DataProblem, ...] | None]) -> PlannedCounts:

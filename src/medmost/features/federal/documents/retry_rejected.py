@@ -17,6 +17,7 @@ from medmost.domain.states import DocumentState
 from medmost.features.federal.documents import signing_queue
 from medmost.features.federal.documents.cda.parse import without_creation_time
 from medmost.features.federal.documents.drafts import DraftBuilder
+from medmost.features.federal.documents.rules.enforcement import RuleEnforcement, violates_rules
 from medmost.features.federal.documents.stored_files import matching_draft
 from medmost.store.channels import documents
 from medmost.store.database import Database
@@ -36,10 +37,13 @@ MAX_RETRIED_DIGESTS: Final = 100_000
 class RejectedRecords:
     """A job that renders the documents of rejected records to detect changes, without storing them."""
 
-    def __init__(self, context: Context, database: Database, drafts: DraftBuilder) -> None:
+    def __init__(
+        self, context: Context, database: Database, drafts: DraftBuilder, rules: RuleEnforcement
+    ) -> None:
         self._context = context
         self._database = database
         self._drafts = drafts
+        self._rules = rules
         self._cursors: dict[str, int] = {}  # kind -> ID of the last pair checked
         self._retried_digests: dict[int, bytes] = {}  # pair ID -> digest of the file last retried
 
@@ -51,7 +55,12 @@ class RejectedRecords:
                 partial(pairs.ids_in_states, kinds=[kind], states=["refused"], limit=BATCH_SIZE, after=after)
             )
             self._cursors[kind] = ids[-1] if len(ids) == BATCH_SIZE else 0
-            if changed := await self._database.read(partial(self._find_changed, ids=ids)) if ids else {}:
+            if not ids:
+                return
+            changed, violating = await self._database.read(partial(self._find_changed, ids=ids))
+            if violating:
+                await self._rules.retry(violating)
+            if changed:
                 release = partial(signing_queue.release, context=self._context, ids=list(changed))
                 await self._database.write(release)
                 self._retried_digests |= changed
@@ -62,15 +71,21 @@ class RejectedRecords:
             if not self._cursors[kind]:
                 return
 
-    def _find_changed(self, tx: Transaction, ids: list[int]) -> dict[int, bytes]:
-        """Return pair ID -> file digest for the records whose document is now valid and different."""
+    def _find_changed(self, tx: Transaction, ids: list[int]) -> tuple[dict[int, bytes], list[int]]:
+        """Return pair ID -> file digest for the records whose document is now valid and different.
+
+        The records that violate a rule are returned separately, to be validated outside the transaction.
+        """
         digests = {}
+        violating = []
         for id_, row in self._context.load_pairs(tx, ids).items():
-            if row.pair.is_rejected_by(Side.GOSUSLUGI):
+            if violates_rules(row.pair):
+                violating.append(id_)
+            elif row.pair.is_rejected_by(Side.GOSUSLUGI):
                 digest = self._changed_file_digest(tx, row)
                 if digest is not None and digest != self._retried_digests.get(id_):
                     digests[id_] = digest
-        return digests
+        return digests, violating
 
     def _changed_file_digest(self, tx: Transaction, row: PairRow) -> bytes | None:
         versions = documents.of_pair(tx, self._context.cipher, row.pair.id)

@@ -18,7 +18,7 @@ from medmost.features.federal.documents.drafts import EDITIONS
 from medmost.features.federal.documents.remd import blocked_organizations
 from medmost.features.federal.documents.remd.error_table import advice_in
 from medmost.features.federal.documents.remd.outcomes import is_authorized
-from medmost.features.federal.documents.rules.validator import Validator
+from medmost.features.federal.documents.rules.validator import Validator, Verdict
 from medmost.features.federal.documents.schemas import (
     CheckDocuments,
     Doctor,
@@ -46,6 +46,7 @@ from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.replan import identifying_fields
 from medmost.sync.pairs.working_set import WorkingSet
+from medmost.translation import Message
 from medmost.translation import gettext as _
 
 MAX_PAGE_SIZE = 1000
@@ -200,6 +201,7 @@ async def check_documents(app: App, request: CheckDocuments) -> DocumentCheck:
     sent_kinds = [kind for kind in EDITIONS if channels.get(kind) != "none"]
     kinds = resolve_kinds(app, request.kind) if request.kind else sent_kinds
     summary = CheckSummary(app.drafts.own_codes)
+    passing = 0
     async with aclosing(Validator(app.config.folder / "rules")) as validator:
         for kind in kinds:
             for edition in await app.database.read(partial(app.drafts.in_use, kind=kind)):
@@ -209,12 +211,13 @@ async def check_documents(app: App, request: CheckDocuments) -> DocumentCheck:
                 batch = ids[start : start + BATCH_SIZE]
                 for draft in (await app.database.read(partial(app.drafts.previews, ids=batch))).values():
                     edition = app.drafts.editions[draft.edition]
-                    violations = await validator.violations(edition, draft.body) if draft.body else []
-                    summary.add(kind, draft, violations)
+                    verdict = await validator.validate(edition, draft.body) if draft.body else Verdict()
+                    passing += bool(verdict.package) and not verdict.violations
+                    summary.add(kind, draft, [Message.of(violation) for violation in verdict.violations])
     response = summary.response()
     response.package_errors = [error.as_dict() for error in validator.errors.values()]
     response.without_rules = sorted(validator.missing)
-    response.passing = validator.passing
+    response.passing = passing
     response.warnings = await app.database.read(partial(visibility_warnings, drafts=app.drafts, kinds=kinds))
     response.wrong_units = await wrong_units(app.database, app.context.cipher, app.drafts.own_codes, kinds)
     return response

@@ -19,7 +19,15 @@ from medmost.operations.rights import Right
 from medmost.operations.viewer import disclose, viewer_may
 
 _OWN_CODES: Final = frozenset(
-    {"dropped", "MM-CHANNEL-NONE", "MM-DOC-CANCEL", "MM-DOC-FIELD", "MM-DOC-FILE", "MM-DOC-NONE"}
+    {
+        "dropped",
+        "MM-CHANNEL-NONE",
+        "MM-DOC-CANCEL",
+        "MM-DOC-FIELD",
+        "MM-DOC-FILE",
+        "MM-DOC-NONE",
+        "MM-DOC-RULES",
+    }
 )
 """The rejections that medmost words itself. They contain values only in quotation marks."""
 _QUOTATIONS: Final = re.compile("«.*»", re.DOTALL)

@@ -132,10 +132,8 @@ async def test_custom_header_keeps_its_edition_and_cannot_backdate_a_document(tm
         assert "Edition 75 is visible" in (await warnings(env, drafts, "result"))[0]
         env.emias.put("result", record("result", issued_at="2022-03-02T10:00:00+03:00"))
         await deliver(env)
-        problems_by_pair = await env.database.read(
-            lambda tx: drafts.validate_pairs(tx, pairs.latest_ids(tx, "result", 1))
-        )
-        assert [problem.en for problems in problems_by_pair.values() for problem in problems] == [
+        previews = await env.database.read(lambda tx: drafts.previews(tx, pairs.latest_ids(tx, "result", 1)))
+        assert [problem.en for draft in previews.values() for problem in draft.problems] == [
             "edition 186 cannot be used for this date: it is valid from 2023-08-28"
         ]
 

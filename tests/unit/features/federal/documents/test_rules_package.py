@@ -24,35 +24,13 @@ from medmost.features.federal.documents.rules.package import Package, UnusablePa
 from medmost.features.federal.documents.schemas import CheckDocuments, ShowDocument
 from medmost.features.federal.documents.service import check_documents, show_document
 from support.console.server import CONFIG, app_of
-from support.documents.clinic import DRAFTS, clinic, deliver, record, waiting
+from support.documents.clinic import DRAFTS, clinic, deliver, record
+from support.documents.packages import NO_ANEMIA, TEMPLATE_ID, XSD, write_package
 from support.documents.samples import EDITIONS, example, make
 from support.documents.schematron import FOLDER, MISSING
 from support.paths import SHARED
 
 PACKAGE_290 = SHARED / "schemas" / "semd-package-290"
-TEMPLATE_ID = EDITIONS["186"].template_id
-XSD = """<schema xmlns="http://www.w3.org/2001/XMLSchema" targetNamespace="urn:hl7-org:v3">{}
-<element name="ClinicalDocument"><complexType><sequence>
-<any processContents="skip" maxOccurs="unbounded"/></sequence></complexType></element></schema>"""
-NO_ANEMIA = """<pattern><rule context="paragraph"><let name="text" value="string(.)"/>
-<assert test="$text != $forbidden">У3-1. Недопустимый текст <value-of select="."/></assert>
-</rule></pattern>"""
-
-
-def write_package(folder: Path, patterns: str = NO_ANEMIA, imports: str = "") -> Path:
-    """Write a package with the ministry's layout and kind of file names."""
-    inner = folder / "Протокол р5"
-    for name in ("xsd/XSD CDA", "schematron", "__MACOSX"):
-        (inner / name).mkdir(parents=True)
-    (inner / "xsd/XSD CDA/CDA.xsd").write_text(XSD.format(imports), encoding="utf-8-sig")
-    (inner / "__MACOSX/._186.sch").write_bytes(b"\0")
-    rules = f"""<?xml version="1.0" encoding="windows-1251"?>
-    <schema xmlns="http://purl.oclc.org/dsdl/schematron"><let name="forbidden" value="'Анемия'"/>
-    <pattern><rule context="ClinicalDocument/templateId"><assert test="@root='{TEMPLATE_ID}'">У1-3</assert>
-    </rule></pattern>{patterns}</schema>"""
-    file = inner / "schematron/186 Schematron v.1.sch"
-    file.write_text(rules, encoding="cp1251")
-    return file
 
 
 async def check(env, folder: Path, capsys, kind: str | None = None, config=CONFIG):
@@ -71,12 +49,12 @@ def _english(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 @pytest.mark.slow
-async def test_violations_are_counted_with_an_example_and_hold_back_nothing(tmp_path: Path, capsys) -> None:
+async def test_violations_are_counted_with_an_example(tmp_path: Path, capsys) -> None:
     write_package(tmp_path / "rules/186")
     async with clinic(tmp_path) as env:
         for number, conclusion in enumerate(["Анемия", "Норма", "Анемия"]):
             env.emias.put("result", record("result", document_id=f"LAB-000{number}", conclusion=conclusion))
-        await deliver(env)
+        await env.engine.poll_once()
         code, response, output = await check(env, tmp_path, capsys)
         assert (code, response.whole, response.violating, response.lacking) == (1, 1, 2, 0)
         assert (response.passing, "pass the ministry's rules: 1" in output) == (1, True)
@@ -90,7 +68,6 @@ async def test_violations_are_counted_with_an_example_and_hold_back_nothing(tmp_
         )
         preview = await show_document(app_of(env, tmp_path), ShowDocument(pair=row.example))
         assert "Анемия" in preview.file
-        assert len(await waiting(env)) == 3
 
 
 async def test_missing_packages_are_mentioned_once_and_are_no_failure(tmp_path: Path, capsys) -> None:
@@ -187,8 +164,15 @@ async def test_failed_validator_makes_the_package_unusable(
         assert await rules.load(EDITIONS["186"])
         if fault == "timeout":
             monkeypatch.setattr(validator, "TIMEOUT_SECONDS", 0)
-        assert await rules.violations(EDITIONS["186"], b"<a>") == []
+        else:
+            rules._runners["186"]._process.kill()
+        file = b'<ClinicalDocument xmlns="urn:hl7-org:v3"><effectiveTime/><templateId/></ClinicalDocument>'
+        assert await rules.validate(EDITIONS["186"], file) == validator.Verdict()
         assert reason in rules.errors["186"].en
+
+        monkeypatch.undo()
+        rules._runners["186"].restart_at -= validator.RESTART_SECONDS
+        assert [rule.en for rule in (await rules.validate(EDITIONS["186"], file)).violated_rules] == ["У1-3"]
 
 
 @pytest.mark.slow

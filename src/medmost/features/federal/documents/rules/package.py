@@ -11,7 +11,7 @@ import os
 import re
 import sys
 from pathlib import Path
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 from urllib.parse import quote, unquote_to_bytes
 
 import orjson
@@ -31,6 +31,18 @@ _EXPECTED: Final = re.compile(
 _NAMESPACE: Final = re.compile(r"\{(?:urn|http):[^{}]*\}")
 
 
+class Violation(NamedTuple):
+    """The text of a violated rule. It is not certain if the rule could not be evaluated."""
+
+    ru: str
+    en: str
+    is_certain: bool = True
+
+
+def _unevaluated(message: Message) -> Violation:
+    return Violation(message.ru, message.en, is_certain=False)
+
+
 class UnusablePackage(Exception):
     def __init__(self, reason: Message) -> None:
         self.reason = reason
@@ -41,7 +53,7 @@ class Package:
 
     def __init__(self, folder: Path, template_id: str) -> None:
         self._folder = folder.resolve()
-        files = _files(self._folder)
+        files = files_of(self._folder)
         schematrons = [file for file in files if file.suffix.lower() == ".sch"]
         schemas = [file for file in files if file.name.lower() == "cda.xsd"]
         if len(schematrons) != 1 or not schemas:
@@ -92,33 +104,35 @@ class Package:
         name = os.fsencode(file.relative_to(self._folder)).decode(errors="replace")
         return UnusablePackage(verbatim("{name}: {reason}").format(name=name, reason=reason))
 
-    def violations(self, document: str) -> list[Message]:
+    def violations(self, document: str) -> list[Violation]:
         """Return the distinct rules that a document violates. They contain none of its values."""
         tree = etree.fromstring(document.encode(), etree.XMLParser(resolve_entities=False, no_network=True))
         found = []
         for schema in self._schemas:
             schema.validate(tree)
-            found += [_describe_xsd_error(tree, error) for error in schema.error_log]
+            found += [Violation(*_describe_xsd_error(tree, error)) for error in schema.error_log]
         return list(dict.fromkeys([*found, *self._schematron_violations(document)]))
 
-    def _schematron_violations(self, document: str) -> list[Message]:
+    def _schematron_violations(self, document: str) -> list[Violation]:
         try:
             node = self._saxon.parse_xml(xml_text=document)
             lines = (self._stylesheet.transform_to_string(xdm_node=node) or "").splitlines()
         except self._saxon_error:  # its text can quote the document
-            return [_("the Schematron rules cannot be evaluated for this document")]
+            return [_unevaluated(_("the Schematron rules cannot be evaluated for this document"))]
         if schematron.APPLIED not in lines:
-            return [_("no Schematron rule applies to this document")]
+            return [_unevaluated(_("no Schematron rule applies to this document"))]
         return [
-            verbatim(line[1:])
+            Violation(line[1:], line[1:])
             if line.startswith(schematron.VIOLATED)
-            else _("{rule} (this rule cannot be evaluated for the document)").format(rule=line[1:])
+            else _unevaluated(
+                _("{rule} (this rule cannot be evaluated for the document)").format(rule=line[1:])
+            )
             for line in lines
             if line != schematron.APPLIED
         ]
 
 
-def _files(folder: Path) -> list[Path]:
+def files_of(folder: Path) -> list[Path]:
     """Return a package's files, without the hidden ones that an archiver or an editor adds."""
     return sorted(
         file
@@ -185,7 +199,7 @@ def main(folder: str, template_id: str) -> None:
         return
     _print(None)
     for line in sys.stdin.buffer:
-        _print([violation.as_dict() for violation in package.violations(orjson.loads(line))])
+        _print([tuple(violation) for violation in package.violations(orjson.loads(line))])
 
 
 if __name__ == "__main__":

@@ -3,74 +3,162 @@
 from __future__ import annotations
 
 import asyncio
+import hashlib
+import os
 import sys
+import time
 from asyncio.subprocess import DEVNULL, PIPE, Process
+from collections import OrderedDict
 from contextlib import suppress
+from functools import lru_cache
 from pathlib import Path
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 import orjson
+import structlog
 
 from medmost.features.federal.documents.cda.editions import Edition
+from medmost.features.federal.documents.cda.parse import without_creation_time
+from medmost.features.federal.documents.rules.package import Violation, files_of
 from medmost.translation import Message, verbatim
 from medmost.translation import gettext as _
 
 TIMEOUT_SECONDS: Final = 120.0
 """The time allowed for compiling a package, and for validating one document."""
+RESTART_SECONDS: Final = 600.0
+"""Seconds before an unchanged package that has failed is tried again."""
 MAX_RESPONSE_BYTES: Final = 2**24
+MAX_REMEMBERED_FILES: Final = 50_000
+"""The number of results to keep for each package. It covers the documents of a trial."""
 _PROGRAM: Final = "medmost.features.federal.documents.rules.package"
+log = structlog.get_logger()
+
+
+class Verdict(NamedTuple):
+    """The result of a validation. `package` is the package's digest, or empty if none could be used."""
+
+    package: str = ""
+    violations: tuple[Violation, ...] = ()
+
+    @property
+    def violated_rules(self) -> list[Message]:
+        """The rules that are certainly violated, without those that could not be evaluated."""
+        return [Message.of(violation) for violation in self.violations if violation.is_certain]
 
 
 class Validator:
-    """The packages under a directory. Each is read once, when it is first needed. Close it after use.
+    """The packages under a directory. Each is read when it is needed or has changed. Close it after use.
 
     Attributes:
         missing: The editions that have no package.
         errors: The reason why an edition's package cannot be used.
-        passing: The number of documents that were validated and violate no rule.
     """
 
-    def __init__(self, folder: Path) -> None:
+    def __init__(self, folder: Path | None = None, *, logs_errors: bool = False) -> None:
         self._folder = folder
-        self._processes: dict[str, Process] = {}
+        self._logs_errors = logs_errors
+        self._runners: dict[str, _Runner] = {}
+        self._locks: dict[str, asyncio.Lock] = {}
+        self._tasks: set[asyncio.Task[Verdict]] = set()
         self.missing: set[str] = set()
-        self.errors: dict[str, Message] = {}
-        self.passing = 0
+
+    @property
+    def errors(self) -> dict[str, Message]:
+        return {number: runner.error for number, runner in self._runners.items() if runner.error}
+
+    async def digest(self, number: str) -> str:
+        """Return a hash of the rules that an edition has now, or an empty string if it has no package."""
+        folder = self._package_folder(number)
+        return "" if folder is None else await asyncio.to_thread(_package_digest, folder)
+
+    def _package_folder(self, number: str) -> Path | None:
+        return self._folder / number if self._folder and os.path.lexists(self._folder / number) else None
 
     async def load(self, edition: Edition) -> bool:
         """Return whether an edition has a usable package."""
+        return bool((await self.validate(edition, b"")).package)
+
+    async def validate(self, edition: Edition, file: bytes) -> Verdict:
+        """Validate a file, unless this package has seen one that differs at most in its date."""
+        if self._package_folder(edition.number) is None:
+            self.missing.add(edition.number)
+            return Verdict()
+        # A caller that is canceled must not leave its response for the next caller to read.
+        task = asyncio.create_task(self._validate(edition, file))
+        self._tasks.add(task)
+        task.add_done_callback(self._tasks.discard)
+        return await asyncio.shield(task)
+
+    async def _validate(self, edition: Edition, file: bytes) -> Verdict:
         number = edition.number
-        folder = self._folder / number
-        if number not in {*self._processes, *self.missing, *self.errors}:
-            try:
-                if not (folder.exists() or folder.is_symlink()):
-                    self.missing.add(number)
-                    return False
-                self._processes[number] = await asyncio.create_subprocess_exec(
-                    *(sys.executable, "-P", "-m", _PROGRAM, folder, edition.template_id),
-                    stdin=PIPE,
-                    stdout=PIPE,
-                    stderr=DEVNULL,  # Saxon's warnings can quote a document
-                    limit=MAX_RESPONSE_BYTES,
-                )
-            except OSError as error:
-                self._reject(number, verbatim(str(error)))
-                return False
-            if reason := await self._exchange(number, b""):
-                self._reject(number, Message.from_dict(reason))
-        return number in self._processes and number not in self.errors
+        async with self._locks.setdefault(number, asyncio.Lock()):
+            digest = await self.digest(number)
+            runner = self._runners.get(number)
+            if runner is not None and (runner.digest != digest or time.monotonic() >= runner.restart_at):
+                await self._runners.pop(number).close()
+                runner = None
+            if self._folder is None or not digest:
+                return Verdict()
+            if runner is None:
+                runner = self._runners[number] = _Runner(self._folder / number, digest, self._logs_errors)
+                await runner.start(edition.template_id)
+            violations = await runner.violations(file) if file and not runner.error else ()
+            if runner.error:
+                await runner.close()
+            return Verdict() if runner.error else Verdict(digest, violations)
 
-    async def violations(self, edition: Edition, document: bytes) -> list[Message]:
-        """Return the rules that a document violates, or none if its edition has no usable package."""
-        if not await self.load(edition):
-            return []
-        found = await self._exchange(edition.number, orjson.dumps(document.decode()) + b"\n")
-        self.passing += found == []
-        return [Message.from_dict(violation) for violation in found or ()]
+    async def aclose(self) -> None:
+        for task in self._tasks:
+            task.cancel()
+        await asyncio.gather(*self._tasks, return_exceptions=True)
+        for runner in self._runners.values():
+            await runner.close()
 
-    async def _exchange(self, number: str, request: bytes) -> Any:
-        """Send a line to an edition's process and return its response, or None if the process fails."""
-        process = self._processes[number]
+
+class _Runner:
+    """The child process for one version of a package, and its results. It serves one request at a time."""
+
+    def __init__(self, folder: Path, digest: str, logs_errors: bool) -> None:
+        self.digest = digest
+        self.error: Message | None = None
+        self.restart_at = float("inf")
+        self._folder = folder
+        self._logs_errors = logs_errors
+        self._process: Process | None = None
+        self._results: OrderedDict[bytes, tuple[Violation, ...]] = OrderedDict()
+        self._known_violations: dict[Violation, Violation] = {}  # many files share one copy of a text
+
+    async def start(self, template_id: str) -> None:
+        try:
+            self._process = await asyncio.create_subprocess_exec(
+                *(sys.executable, "-P", "-m", _PROGRAM, self._folder, template_id),
+                stdin=PIPE,
+                stdout=PIPE,
+                stderr=DEVNULL,  # Saxon's warnings can quote a document
+                limit=MAX_RESPONSE_BYTES,
+            )
+        except OSError as error:
+            self._fail(verbatim(str(error)))
+            return
+        if reason := await self._exchange(b""):
+            self._fail(Message.from_dict(reason))
+
+    async def violations(self, file: bytes) -> tuple[Violation, ...]:
+        key = hashlib.sha256(without_creation_time(file)).digest()
+        if key not in self._results:
+            found = [
+                Violation(*item) for item in await self._exchange(orjson.dumps(file.decode()) + b"\n") or ()
+            ]
+            self._results[key] = tuple(self._known_violations.setdefault(item, item) for item in found)
+        self._results.move_to_end(key)
+        if len(self._results) > MAX_REMEMBERED_FILES:
+            self._results.popitem(last=False)
+        return self._results[key]
+
+    async def _exchange(self, request: bytes) -> Any:
+        """Send a line to the process and return its response, or None if the process fails."""
+        process = self._process
+        assert process is not None
         assert process.stdin is not None
         assert process.stdout is not None
         try:
@@ -83,16 +171,37 @@ class Validator:
             reason = _("the validator did not respond in {seconds} s").format(seconds=round(TIMEOUT_SECONDS))
         except (OSError, ValueError):
             reason = _("the validator stopped unexpectedly; check that the server has enough free memory")
-        self._reject(number, reason)
+        self._fail(reason)
         return None
 
-    def _reject(self, number: str, reason: Message) -> None:
+    def _fail(self, reason: Message) -> None:
         message = _("The ministry's package in {folder} cannot be used: {reason}")
-        self.errors[number] = message.format(folder=self._folder / number, reason=reason)
+        self.error = message.format(folder=self._folder, reason=reason)
+        self.restart_at = time.monotonic() + RESTART_SECONDS
+        if self._logs_errors:
+            log.warning("documents are offered for signing without validation", why=self.error.en)
 
-    async def aclose(self) -> None:
-        for process in self._processes.values():
+    async def close(self) -> None:
+        process, self._process = self._process, None
+        if process is not None:
             with suppress(ProcessLookupError):
                 process.kill()
-        for process in self._processes.values():
             await process.communicate(b"")
+        if self.error is None:
+            self.restart_at = 0.0
+
+
+def _package_digest(folder: Path) -> str:
+    """Hash a package's contents, so that all hosts agree on it. Only changed files are read again."""
+    try:
+        rules = [file for file in files_of(folder) if file.suffix.lower() in (".xsd", ".sch")]
+        stats = {file: file.stat() for file in rules}
+        parts = [_file_digest(file, stat.st_ctime_ns, stat.st_size) for file, stat in stats.items()]
+    except OSError:  # the child process reports the reason
+        parts = []
+    return hashlib.sha256(b"".join(parts)).hexdigest()[:32]
+
+
+@lru_cache(1024)
+def _file_digest(file: Path, _changed_at: int, _size: int) -> bytes:
+    return hashlib.sha256(file.read_bytes()).digest()

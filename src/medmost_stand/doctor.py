@@ -1,7 +1,7 @@
 """The simulator's doctor, who signs every document: the `doctor_command` of its configuration.
 
-It reads the file from stdin, takes the doctor's СНИЛС as the last argument, and writes a detached signature
-(CMS, DER) to stdout. It signs with GOST if OpenSSL has the engine, and with ECDSA otherwise.
+It reads the file from stdin, takes the doctor's СНИЛС from the last argument or else from the file, and
+writes a detached signature (CMS, DER) to stdout. It uses GOST if OpenSSL has the engine, and ECDSA otherwise.
 The program starts once per document, so it imports libraries only when it needs them.
 """
 
@@ -83,16 +83,21 @@ def sign(file: bytes, snils: str) -> bytes:
     return signed.sign(serialization.Encoding.DER, options)
 
 
-def sign_archive(archive: Path) -> None:
-    """Sign each document in an archive from the console as its doctor, next to the archive."""
+def doctor_of(document: bytes) -> str:
+    """Return the СНИЛС of the doctor who must sign a document."""
     from lxml import etree
 
+    root = etree.fromstring(document, etree.XMLParser(resolve_entities=False, no_network=True))
+    doctor = root.find(f"{{*}}legalAuthenticator/{{*}}assignedEntity/{{*}}id[@root='{SNILS_OID}']")
+    return "".join(filter(str.isdecimal, doctor.get("extension")))
+
+
+def sign_archive(archive: Path) -> None:
+    """Sign each document in an archive from the console as its doctor, next to the archive."""
     with zipfile.ZipFile(archive) as files:
         for name in files.namelist():
             document = files.read(name)
-            root = etree.fromstring(document, etree.XMLParser(resolve_entities=False, no_network=True))
-            doctor = root.find(f"{{*}}legalAuthenticator/{{*}}assignedEntity/{{*}}id[@root='{SNILS_OID}']")
-            snils = "".join(filter(str.isdecimal, doctor.get("extension")))
+            snils = doctor_of(document)
             target = archive.with_name(f"{Path(name).name}.sig")
             target.write_bytes(sign_gost(document, snils) or sign(document, snils))
             sys.stdout.write(f"{target}\n")
@@ -113,9 +118,10 @@ def main() -> int:
             parser.error(f"cannot sign {options.archive}: {error}")
         return 0
     document = sys.stdin.buffer.read()
-    if options.snils == options.skipped:
+    snils = options.snils or doctor_of(document)
+    if snils == options.skipped:
         return os.EX_TEMPFAIL
-    sys.stdout.buffer.write(sign_gost(document, options.snils) or sign(document, options.snils))
+    sys.stdout.buffer.write(sign_gost(document, snils) or sign(document, snils))
     return 0
 
 

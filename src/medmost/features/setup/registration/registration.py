@@ -31,14 +31,16 @@ Body = dict[str, Any]
 async def register(installation: Installation, answers: Mapping[str, str]) -> None:
     """Register with Gosuslugi and then with EMIAS. `answers` contains the login and password for each.
 
-    On the federal route, Gosuslugi only issues the certificate. A FHIR server has no registration.
+    On the federal route, Gosuslugi only issues the certificate. A clinic's own system has no registration.
 
     Raises:
         Fatal: MM-ACC-STAND if the environment is not the simulator or a required value is missing.
         Refused: MM-ACC-REFUSED, with the system's error message.
         Transient: MM-ACC-UNREACHABLE if the connection fails.
     """
-    sides = ["gosuslugi"] if installation.clinic_system().fhir else ["gosuslugi", "emias"]
+    clinic = installation.clinic_system()
+    is_simulated = clinic.system == "emias" or (not clinic.fhir and "emias.login" in answers)
+    sides = ["gosuslugi", "emias"] if is_simulated else ["gosuslugi"]
     required = [f"{side}.{name}" for side in sides for name in ("login", "password")]
     missing = [key for key in required if key not in answers]
     if installation.value("medmost.toml", "environment", "name") != "stand":

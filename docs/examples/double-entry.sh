@@ -1,4 +1,4 @@
-# A double entry trial of policies on the simulator. Run it with Bash after step 8 of the rehearsal.
+# A double entry trial of policies on the simulator. Run it with Bash after the steps of exchange-rehearsal.sh.
 
 # Start the trial. `enter` plays a registrar who enters a policy in both systems.
 # The first policy has the wrong sex in EMIAS, so the list soon contains difference 1.

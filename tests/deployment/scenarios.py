@@ -82,8 +82,9 @@ def under_systemd(machine: Machine, portal: Portal, current: str, previous: str)
         [
             block("installation", "1. Install the program", "make production"),
             block("installation", "3. Create the configuration", "useradd"),
+            "medmost init /etc/medmost",  # the previous release may not have the guide's options
             copy_configuration,  # replaces steps 4 to 6, which need the real systems' operators
-            block("installation", "7. Add users", "user add"),
+            block("installation", "7. Add users", "--role admin"),
             block("installation", "8. Start the service", "systemctl"),
         ]
     )

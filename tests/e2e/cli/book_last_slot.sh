@@ -1,5 +1,5 @@
 # Book the last free slot as the rehearsal's citizen, and wait until the booking reaches EMIAS.
-# The reader does this in a browser. The functions are those of docs/en/going-live.md.
+# The reader does this in a browser. The functions are those of docs/examples/exchange-rehearsal.sh.
 portal schedules | grep '"Самозапись":"Да"' | grep -o '"Расписание":"[^"]*"' > bookable.txt
 portal slots | grep -f bookable.txt | grep Свободно |
   sed -E 's/.*"Начало":"(..).(..).(....).*/\3\2\1 &/' | sort | tail -1 > slot.txt

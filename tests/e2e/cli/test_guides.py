@@ -3,8 +3,9 @@
 Only ports and directories are substituted. A shell function replaces systemd. The blocks that install a
 release or use Docker would change this host, so only `make test-deploy` runs them.
 
-The rehearsal also verifies the output that the manual shows. Its steps print their own page's examples.
-The examples of every other page then run as written in the same installation, so a new page needs no test.
+The rehearsal also verifies the output that the manual shows. On the federal route, its steps print their own
+page's examples. With the exchange API, the examples of every other page then run as written in the same
+installation, so a new page needs no test.
 """
 
 from __future__ import annotations
@@ -13,15 +14,19 @@ import os
 import re
 import sys
 import tarfile
+import tomllib
 from collections.abc import Iterator
+from itertools import starmap
 from pathlib import Path
 from urllib.parse import urlsplit
 
 import orjson
 import psycopg
 import pytest
+import yaml
 from tools.ports import free_port
 
+from stand.harness import running_simulator
 from support.documented_commands import shell_blocks
 from support.documented_output import examples, stale_examples
 from support.e2e.guides import (
@@ -31,8 +36,12 @@ from support.e2e.guides import (
     record_commands,
     recorded_output,
     run_shell,
+    walk_commands,
+    walk_steps,
 )
 from support.e2e.processes import simulator_process
+from support.fakes.mixed_api import RESOURCES, TOKEN, MixedApi
+from support.fakes.unusual_clinics import serving
 from support.paths import ROOT
 
 pytestmark = pytest.mark.slow
@@ -47,13 +56,24 @@ systemctl() {
   fi
 }
 """
-CHECKED_ELSEWHERE = ("index", "backup")
-"""Pages whose examples run in `test_demo.py`, `test_first_hour.py` and `test_lost_decisions.py`."""
+CHECKED_ELSEWHERE = ("index", "backup", "going-live")
+"""Pages whose examples run in `test_demo.py`, `test_lost_decisions.py` and the federal rehearsal."""
+BOOK_AND_CANCEL = """
+citizen() { sed -n "s/^$1 = //p" stand/citizen.toml; }
+bookings=http://127.0.0.1:8801/stand/fer/bookings
+curl -sf $bookings -d "{\\"policy_number\\": $(citizen policy_number)}" > booking.json
+curl -sf -X DELETE $bookings/$(cut -d '"' -f 4 booking.json) > cancellation.json
+until medmost documents list --state registered --json > documents.json; grep -q edition documents.json; do
+  sleep 1
+done
+curl -sf http://127.0.0.1:8802/stand/export/visits > visits.jsonl
+"""
+"""The citizen's part of step 8, which the reader does in a browser."""
 PREPARATIONS = {
     # A colleague approves the last proposal of these two pages, which restores the installation.
     "clinics": "trap 'USER=second medmost clinics connect others' EXIT",
     "trials": "trap 'USER=second medmost stage approve visit' EXIT",
-    "installation": "medmost init unregistered; export MEDMOST_CONFIG=$PWD/unregistered",
+    "installation": "medmost init unregistered --route federal; export MEDMOST_CONFIG=$PWD/unregistered",
     "change-mapping": "mkdir kinds-new; cat > kinds-new/policy.yaml <<END\n"
     + re.findall(r"```yaml\n(.*?)```", read_guide("change-mapping"), re.DOTALL)[0]
     + "END",
@@ -71,23 +91,90 @@ def test_both_languages_have_the_same_commands(name: str) -> None:
     assert shell_blocks(read_guide(name, "ru")) == shell_blocks(read_guide(name, "en")) != []
 
 
-def medmost_commands(text: str) -> list[str]:
-    """Return the lowercase words that start each `medmost` command in the shell blocks."""
-    return re.findall(r"\bmedmost((?: [a-z]+(?=\s))+)", "".join(shell_blocks(text)))
+@pytest.mark.parametrize("rest", [False, True])
+@pytest.mark.parametrize("lang", ["en", "ru"])
+def test_going_live_takes_at_most_20_commands_and_two_edits(lang: str, *, rest: bool) -> None:
+    commands, text = walk_commands(lang, rest=rest), "".join(walk_steps(lang, rest=rest))
+    names = [command.split()[1] for command in commands]
+    assert len(commands) <= 20
+    assert "--route federal" in commands[names.index("init")]
+    assert names.index("access") < names.index("backup") < names.index("stage") < names.index("audit")
+    assert re.findall(r"`medmost [a-z][^`]*`", text) == []  # these would escape the count
+    assert len(re.findall(r"```(?:toml|yaml|csv)", text)) <= 2
 
 
-def rehearsal_blocks(steps: str) -> list[str]:
-    """Return the shell blocks of the numbered steps, with the changes that their text asks for."""
+def rehearsal_steps() -> list[list[str]]:
+    """Return the shell blocks of each numbered step, with the changes that their text asks for."""
+    steps = "\0".join(NUMBERED_STEP.findall(read_guide("going-live")))
     (colleague,) = re.findall(r"`(USER=[^`]+)` before the command", steps)
+    run_id = "$(medmost runs list migration --json | grep -m 1 '\"id\"' | tr -cd 0-9)"
     changes = {
-        "medmost sync --kind policy": "medmost sync --kind policy || [ $? = 1 ]",
         "medmost stage approve": f"{colleague} medmost stage approve",
-        "sign migration 2": "sign migration $(medmost runs list migration --json | field id)",
+        "sign migration 2": f"sign migration {run_id}",
     }
     for printed, typed in changes.items():
         steps, count = re.subn(rf"(?m)^((?:\$ )?(?:medmost runs )?){printed}", rf"\1{typed}", steps)
         assert count == 1, printed
-    return shell_blocks(steps)
+    return [shell_blocks(step) for step in steps.split("\0")]
+
+
+async def rehearse(script: str, folder: Path, lang: str) -> None:
+    """Run a script on free ports, and then stop the rehearsal as the guide does."""
+    (stop,) = shell_blocks(read_guide("going-live").partition("\n## Finish the rehearsal")[2])
+    options = "--gosuslugi-port 8801 --emias-port 8802 --console-url http://127.0.0.1:8800"
+    script = script.replace("medmost-stand --route", f"medmost-stand {options} --route") + stop + "wait\n"
+    ports = {port: str(free_port()) for port in ("8800", "8801", "8802")}
+    script = re.sub(r"\b880[012]\b", lambda port: ports[port[0]], script)
+    code, output = await run_shell(script, folder, reader_environment() | {"MEDMOST_LANG": lang}, 840)
+    assert code == 0, output
+
+
+def saved(folder: Path, name: str) -> dict:
+    return orjson.loads((folder / f"{name}.json").read_bytes())
+
+
+@pytest.mark.timeout(900)
+@pytest.mark.parametrize("lang", ["en", "ru"])
+async def test_federal_rehearsal_ends_with_a_document_and_a_canceled_visit(tmp_path: Path, lang: str) -> None:
+    *steps, audit = ("".join(blocks) for blocks in rehearsal_steps())
+    script = "".join([record_commands(tmp_path / "output.jsonl"), *steps, BOOK_AND_CANCEL, audit])
+    assert script.count("medmost migrate\n") == 1
+    script = script.replace("medmost migrate\n", "medmost migrate && exit 9 || [ $? = 1 ]\n")
+    await rehearse(script + "unset -f medmost\n", tmp_path, lang)
+
+    stale = stale_examples(read_guide("going-live", lang), recorded_output(tmp_path / "output.jsonl"))
+    assert not stale, "\n".join(stale)
+    assert len(saved(tmp_path, "documents")["rows"]) == 1
+    booking = saved(tmp_path, "booking")
+    day, month, year, time = re.split("[. ]", booking["Начало приёма"])
+    visits = [orjson.loads(line) for line in (tmp_path / "visits.jsonl").read_bytes().splitlines()]
+    assert [
+        visit["status"]
+        for visit in visits
+        if visit["policyNumber"] == booking["Номер полиса"]
+        if visit["startTime"].startswith(f"{year}-{month}-{day}T{time}")
+    ] == ["CANCELLED"]
+
+
+async def test_rehearsal_connects_a_rest_api_that_lacks_data_types(tmp_path: Path) -> None:
+    async with running_simulator(None, "emias", people=10) as simulator:
+        exports = {
+            each.source: (await simulator["emias"].call("GET", f"/stand/export/{each.source}")).lines
+            for each in RESOURCES.values()
+        }
+    api = MixedApi({name: {row["id"]: row for row in rows} for name, rows in exports.items()})
+    (tmp_path / "openapi.yaml").write_text(yaml.safe_dump(api.specification()))
+    (start, configure, _), *_ = rehearsal_steps()
+    subsections = "".join(step.partition("\n### ")[2] for step in walk_steps(rest=True))
+    draft, init, *fields = shell_blocks(subsections)
+    async with serving(api) as url:
+        access = f"{configure.splitlines()[1]} || [ $? = 1 ]\n"
+        access += f"medmost access --set emias.base_url={url} --set emias.client_secret={TOKEN}\n"
+        script = start.replace(" --few-faults", " --only gosuslugi --few-faults") + draft
+        script += "".join([init.replace("/etc/medmost", "live"), access, "cd live\n", *fields])
+        await rehearse(script, tmp_path, "en")
+    channels = tomllib.loads((tmp_path / "live/systems.toml").read_text("utf-8"))["gosuslugi"]["channels"]
+    assert {kind: channel for kind, channel in channels.items() if channel != "none"} == {"result": "remd"}
 
 
 def rehearsed_text(name: str, lang: str = "en") -> str:
@@ -104,17 +191,18 @@ def examples_script(name: str, transcript: Path) -> str:
 
 @pytest.mark.timeout(900)
 @pytest.mark.parametrize(("lang", "with_trial"), [("en", False), ("ru", True)])
-async def test_rehearsal_reaches_full_operation(tmp_path: Path, lang: str, *, with_trial: bool) -> None:
-    standard, optional = read_guide("going-live").split("\n## Finish the rehearsal")
-    commands = [command.split()[0] for command in medmost_commands(standard)]
-    assert len(commands) <= 15
-    assert commands[0] == "init"
-    assert commands.index("run") < commands.index("backup") < commands.index("stage")
-
-    *steps, audit = rehearsal_blocks(standard)
-    booking = Path(__file__).with_name("book_last_slot.sh").read_text("utf-8")
-    trial = (ROOT / re.findall(r"docs/examples/\S+\.sh", optional)[0]).read_text("utf-8")
-    (stop,) = shell_blocks(optional)
+async def test_exchange_rehearsal_reaches_full_operation(
+    tmp_path: Path, lang: str, *, with_trial: bool
+) -> None:
+    section = read_guide("going-live").partition("\n## The exchange API")[2].partition("\n## ")[0]
+    start, trial = (
+        (ROOT / "docs/examples" / name).read_text("utf-8") for name in re.findall(r"[\w-]+\.sh", section)
+    )
+    (sync,) = re.findall(r"`(medmost sync[^`]*)`", section)
+    steps = ["".join(blocks) for blocks in rehearsal_steps()]
+    steps[0] = start
+    steps[3] = f"{sync} || [ $? = 1 ]\n{steps[3]}"
+    steps[8] = "enter_result\n" + Path(__file__).with_name("book_last_slot.sh").read_text("utf-8")
     transcripts = {
         name: tmp_path / f"{name}.jsonl"
         for name in guide_names()
@@ -125,19 +213,10 @@ async def test_rehearsal_reaches_full_operation(tmp_path: Path, lang: str, *, wi
         curl -sf http://127.0.0.1:8801/stand/export/results | grep rehearsal > result.json
         curl -sf http://127.0.0.1:8802/stand/export/visits | grep rehearsal > visit.json
     """
-    save_stages = "medmost stage show --json > stages-after-trial.json\n"
-    script = "".join([record_commands(transcripts["going-live"]), *steps, booking, audit, save_outcome])
-    script += "".join(
-        examples_script(name, file) for name, file in transcripts.items() if name != "going-live"
-    )
-    script += "unset -f medmost\n"
+    script = "".join([*steps, save_outcome, *starmap(examples_script, transcripts.items())])
     if with_trial:
-        script += trial + save_stages
-    script += stop + "wait\n"
-    ports = {port: str(free_port()) for port in ("8800", "8801", "8802")}
-    script = re.sub(r"\b880[012]\b", lambda port: ports[port[0]], script)
-    code, output = await run_shell(script, tmp_path, reader_environment() | {"MEDMOST_LANG": lang}, 840)
-    assert code == 0, output
+        script += trial + "medmost stage show --json > stages-after-trial.json\n"
+    await rehearse(script, tmp_path, lang)
     stale = [
         f"docs/{lang}/{name}.md: {problem}"
         for name, file in transcripts.items()
@@ -145,14 +224,14 @@ async def test_rehearsal_reaches_full_operation(tmp_path: Path, lang: str, *, wi
     ]
     assert not stale, "\n".join(stale)
 
-    def saved(name: str) -> dict:
-        return orjson.loads((tmp_path / f"{name}.json").read_bytes())
-
     for name in ("stages", "stages-after-trial") if with_trial else ("stages",):
-        assert [kind["stage"] for kind in saved(name).values()] == ["full"] * 8
+        assert [kind["stage"] for kind in saved(tmp_path, name).values()] == ["full"] * 8
     linked_policy = (tmp_path / "consents.csv").read_text().splitlines()[1].split(",")[1]
-    assert saved("result")["Номер полиса"] == linked_policy
-    assert (saved("visit")["policyNumber"], saved("visit")["status"]) == (linked_policy, "BOOKED")
+    assert saved(tmp_path, "result")["Номер полиса"] == linked_policy
+    assert (saved(tmp_path, "visit")["policyNumber"], saved(tmp_path, "visit")["status"]) == (
+        linked_policy,
+        "BOOKED",
+    )
     assert (tmp_path / "protocol/protocol.en.html").is_file()
 
 

@@ -14,6 +14,7 @@ from contextlib import suppress
 from pathlib import Path
 from tempfile import TemporaryFile
 
+from support.documented_commands import calls, logical_lines, shell_blocks
 from support.e2e import prefork
 from support.paths import ROOT
 
@@ -26,6 +27,28 @@ def read_guide(name: str, lang: str = "en") -> str:
 
 def guide_names() -> list[str]:
     return sorted(page.stem for page in (ROOT / "docs" / "en").glob("*.md"))
+
+
+def walk_steps(lang: str = "en", *, rest: bool = False) -> list[str]:
+    """Return the text of each step from an empty server to the first audit, without the rehearsal.
+
+    The subsections of *Installation* are for a clinic with a REST API, and are included if `rest` is true.
+    """
+    installation, going_live = (
+        NUMBERED_STEP.findall(read_guide(name, lang)) for name in ("installation", "going-live")
+    )
+    return [
+        *(step if rest else step.partition("\n### ")[0] for step in installation),
+        *(step.partition("\n### ")[0] for step in going_live[1:]),
+    ]
+
+
+def walk_commands(lang: str = "en", *, rest: bool = False) -> list[str]:
+    """Return the `medmost` commands of `walk_steps`, in order."""
+    blocks = shell_blocks("".join(walk_steps(lang, rest=rest)))
+    lines = [line for block in blocks for line in logical_lines(block) if not line.startswith("medmost()")]
+    commands = [shlex.join(call) for line in lines for call in calls(line)]
+    return [command for command in commands if not (rest and command.endswith("--emias fhir-r4"))]
 
 
 def record_commands(transcript: Path) -> str:

@@ -89,9 +89,8 @@ def test_answers_file_is_flattened_to_dotted_keys(tmp_path: Path) -> None:
         read_answers(file)
 
 
-@pytest.mark.parametrize("lang", ["ru", "en"])
-def test_documented_answers_are_valid(tmp_path: Path, lang: str) -> None:
-    page = (ROOT / "docs" / lang / "going-live.md").read_text(encoding="utf-8")
+def test_documented_answers_are_valid(tmp_path: Path) -> None:
+    page = (ROOT / "docs/examples/exchange-rehearsal.sh").read_text(encoding="utf-8")
     file = tmp_path / "answers.toml"
     file.write_text(page.partition("<<END\n")[2].partition("\nEND\n")[0], encoding="utf-8")
     answers = read_answers(file)

@@ -19,7 +19,7 @@ from medmost.features.federal.booking.directory import parse_slot_id, slot_id
 from medmost.store import settings
 from medmost.store.controls import drift, mapping_versions
 from medmost.store.records import deliveries, pending_reads
-from medmost.sync.rereads.taken_slots import WITHHELD_SECONDS
+from medmost.sync.waits.taken_slots import WITHHELD_SECONDS
 from medmost.systems.soap.envelope import IncomingCall
 from support.fakes.fer_hub import (
     ANNA,

@@ -83,3 +83,10 @@ def test_merge_keeps_the_clinics_file(clinic, written) -> None:
     write = merge(pair, mappings()["request"].kind).writes.get(Side.EMIAS)
     assert (write and write.fields["files"], standing_cause(pair)) == (written, CLINIC_FILE)
     assert has_applicants_files(pair.gosuslugi.current, pair.emias.current) is (written is None)
+
+
+def test_unnamed_applicant_has_a_task_once_the_clinic_has_the_request() -> None:
+    pair = Pair(id=1, kind="request", gosuslugi=side(2), has_unnamed_applicant=True)
+    assert standing_cause(pair) is None
+    pair.emias = side(2)
+    assert standing_cause(pair) == "unnamed_applicant"

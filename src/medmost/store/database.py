@@ -24,7 +24,7 @@ from functools import cached_property
 from pathlib import Path
 from typing import Protocol, TypeVar
 
-from medmost.store.grouped_work import GroupedWork
+from medmost.store.grouped_work import BatchWork, GroupedWork, Item
 from medmost.store.recovery_files import Entry, RecoveryFiles
 from medmost.store.transaction import Transaction
 
@@ -124,6 +124,10 @@ class Database(ABC):
     async def write_grouped(self, work: Work[T]) -> T:
         """Like `write`, but share the transaction with concurrent callers. `work` may run more than once."""
         return await self._groups.run(work)
+
+    async def write_batched(self, work: BatchWork[Item, T], item: Item) -> T:
+        """Like `write_grouped`, but call `work` once for the items of concurrent callers."""
+        return await self._groups.run_batched(work, item)
 
     @cached_property
     def _groups(self) -> GroupedWork:

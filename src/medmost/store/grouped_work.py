@@ -11,13 +11,25 @@ from medmost.domain.errors import Unusable
 from medmost.store.transaction import Transaction
 
 T = TypeVar("T")
+Item = TypeVar("Item")
+BatchWork = Callable[[Transaction, list[Item]], Sequence[T]]
+"""A unit of work that returns one result for each item."""
 MAX_GROUP_SIZE: Final = 16
 """Limits how long other writers wait for a group."""
 
 
 class _Job(NamedTuple):
-    work: Callable[[Transaction], Any]
+    work: BatchWork[Any, Any]
+    item: Any
     result: asyncio.Future[Any]
+
+
+def _run_jobs(tx: Transaction, jobs: Sequence[_Job]) -> list[Any]:
+    results = {
+        work: iter(work(tx, [job.item for job in jobs if job.work == work]))
+        for work in dict.fromkeys(job.work for job in jobs)
+    }
+    return [next(results[job.work]) for job in jobs]
 
 
 class GroupedWork:
@@ -33,9 +45,13 @@ class GroupedWork:
 
     async def run(self, work: Callable[[Transaction], T]) -> T:
         """Return the result of `work` once it is committed."""
-        result: asyncio.Future[T] = asyncio.get_running_loop().create_future()
         context = copy_context()
-        self._waiting.append(_Job(lambda tx: context.run(work, tx), result))
+        return await self.run_batched(lambda tx, _: [context.run(work, tx)], None)
+
+    async def run_batched(self, work: BatchWork[Item, T], item: Item) -> T:
+        """Return the result for `item`. A group calls `work` once, with the items of all its callers."""
+        result: asyncio.Future[T] = asyncio.get_running_loop().create_future()
+        self._waiting.append(_Job(work, item, result))
         if self._runner is None or self._runner.done():
             self._runner = asyncio.create_task(self._run_waiting())
         return await result
@@ -54,7 +70,7 @@ class GroupedWork:
         if not (jobs := [job for job in group if not job.result.done()]):
             return
         try:
-            values = await self._write(lambda tx: [job.work(tx) for job in jobs])
+            values = await self._write(lambda tx: _run_jobs(tx, jobs))
         except asyncio.CancelledError:
             raise
         except BaseException as error:

@@ -36,6 +36,18 @@ async def test_each_unit_is_committed_once_unless_it_fails(tmp_path, middle, tra
         assert (values, len(calls)) == (["x", stored, "x"], transactions)
 
 
+async def test_items_of_one_function_are_passed_together() -> None:
+    async def write(work):
+        return work(None)
+
+    def numbered(_, items):
+        return [(item, len(items)) for item in items]
+
+    groups = GroupedWork(write)
+    calls = groups.run_batched(numbered, "a"), groups.run(lambda _: "b"), groups.run_batched(numbered, "c")
+    assert await asyncio.gather(*calls) == [("a", 2), "b", ("c", 2)]
+
+
 async def test_group_with_an_unknown_outcome_is_not_repeated() -> None:
     calls = []
 

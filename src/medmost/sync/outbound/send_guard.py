@@ -42,6 +42,7 @@ class _SharedCheck:
         self._check = check
         self._requests: list[OutboundRequest] = []
         self._next: asyncio.Task[set[int]] | None = None
+        self._turn = asyncio.Lock()  # callers that arrive during one transaction share the next
 
     async def passes(self, request: OutboundRequest) -> bool:
         """Return the result of a transaction that starts after this call."""
@@ -51,13 +52,14 @@ class _SharedCheck:
         return request.pair in await asyncio.shield(self._next)
 
     async def _run(self) -> set[int]:
-        requests = self._requests
-        self._requests = []
-        self._next = None
-        try:
-            return await self._check(requests)
-        except MedmostError:  # the database is unavailable, so the consent and the lease are unknown
-            return set()
+        async with self._turn:
+            requests = self._requests
+            self._requests = []
+            self._next = None
+            try:
+                return await self._check(requests)
+            except MedmostError:  # the database is unavailable, so the consent and the lease are unknown
+                return set()
 
 
 class SendGuard:

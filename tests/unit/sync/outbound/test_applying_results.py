@@ -785,13 +785,20 @@ def test_persistently_missing_record_requires_review(bench: Bench) -> None:
 
 
 # ---------------------------------------------------------------- waits
+def test_wait_for_a_signature_ends_an_unconfirmed_write(bench: Bench) -> None:
+    """An unsigned document cannot have been sent."""
+    request = msgspec.structs.replace(created(bench), unconfirmed=True)
+    apply_result(bench, request, SendResult.UNREADY, unready=Unready(WaitReason.SIGNATURE))
+    assert bench.row.pair.emias.sent is None
+
+
 @pytest.mark.parametrize("unconfirmed", [False, True])
 @pytest.mark.parametrize("send_result", ["unready", "unreachable"])
 def test_unsent_first_attempt_is_discarded(bench: Bench, send_result: str, unconfirmed: bool) -> None:
     """A retry stays unconfirmed, because an earlier attempt may have arrived (rule: look-before-repeat)."""
     request = msgspec.structs.replace(created(bench), unconfirmed=unconfirmed)
     if send_result == "unready":
-        apply_result(bench, request, SendResult.UNREADY, unready=Unready(WaitReason.SIGNATURE))
+        apply_result(bench, request, SendResult.UNREADY, unready=Unready(WaitReason.REGISTRY))
     else:
         apply_result(bench, request, SendResult.WAIT, error=Transient("MM-SYS-DOWN", "", "", arrived=False))
     assert (bench.row.pair.emias.sent is not None) is unconfirmed

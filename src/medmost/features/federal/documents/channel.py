@@ -196,7 +196,7 @@ class RemdChannel:
             return wait
         if document.contents.by_organization is None:
             signature = await self._signer.sign_cms(document.contents.file)
-            document = await self._database.write(
+            document = await self._database.write_grouped(
                 partial(
                     signing_queue.add_organization_signature,
                     context=self._context,

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import asyncio
+
 import pytest
 from msgspec.structs import replace
 
@@ -143,11 +145,29 @@ async def test_correction_after_a_crash_replaces_the_claimed_write(tmp_path, is_
         clock.at += 3601
         assert (await env.database.write(lambda tx: claim(tx, env.context, Side.GOSUSLUGI, 1))).requests
         await env.database.write(deliveries.release_in_flight)
+        clock.at += 600
         env.emias.put("result", record("result", conclusion="second"), ref)
         await deliver(env)
         await sign_all(env, tmp_path)
         await register.work()
         assert [b"second" in file for file in register.registered.values()] == [True]
+
+
+async def test_simultaneous_results_and_their_duplicates_count_once(tmp_path) -> None:
+    register = Register()
+    register.silent = True
+    async with clinic(tmp_path, remd=register.at(tmp_path)) as env:
+        register.connect(env)
+        completed = []
+        register.endpoint._on_registered = completed.extend
+        for name in "abc":
+            env.emias.put("result", record("result", document_id=name))
+        await deliver(env)
+        await sign_all(env, tmp_path)
+        messages = [(uid, message) for uid, (message, _) in register.cards.items()]
+        await register.work()
+        await asyncio.gather(*(register.send_result(*message) for message in 2 * messages))
+        assert (len(completed), await env.states("result")) == (3, {"level": 3})
 
 
 async def test_file_is_not_stored_after_its_record_is_gone(tmp_path, monkeypatch) -> None:

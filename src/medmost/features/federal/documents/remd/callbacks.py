@@ -72,6 +72,7 @@ _OPERATIONS: Final = (
     ("getDocumentFile", "getDocumentFileRequest", "getDocumentFileResponse"),
     ("sendRegisterDocumentResult", "registerDocumentResult", "sendRegisterDocumentResultResponse"),
 )
+_Result = tuple[tuple[str, str], RemdResponse]
 
 
 class RemdEndpoint:
@@ -226,13 +227,14 @@ class RemdEndpoint:
         ids = normalize_id(message.text("localUid")), normalize_id(related_id)
         if not any(ids):
             log.warning("ignored a РЭМД result that has neither relatesToMessage nor localUid")
-        applied = await self._database.write_grouped(
-            partial(apply_result, context=self._context, about=ids, response=response)
-        )
+        applied = await self._database.write_batched(self._apply_results, (ids, response))
         self._on_registered(applied.registered)
         if applied.is_delivery_due:
             self._wake_up()
         return self._templates.fill("remd-heard")
+
+    def _apply_results(self, tx: Transaction, results: list[_Result]) -> list[AppliedResult]:
+        return _apply_results(tx, self._context, results)
 
 
 def _is_response_to(envelope: bytes, message: SoapMessage) -> bool:
@@ -249,27 +251,55 @@ def apply_result(
     `about` contains the document's UID and the ID of the message that the result refers to. A rejection
     applies only if it refers to the latest message, because the document may have been resent since.
     """
-    uid, related_id = about
-    document = (
-        documents.by_uid(tx, context.cipher, uid) if uid else _document_for_message(tx, context, related_id)
-    )
-    if document is None or response.what == "taken":
-        return AppliedResult(False, [])
-    if response.what != "registered" and (
-        document.state is not DocumentState.SENT or related_id not in ("", document.contents.message)
-    ):
-        return AppliedResult(False, [])
-    was_registered = document.state is DocumentState.REGISTERED
-    document, response = store_response(tx, context, document, response)
-    if document is None:
-        return AppliedResult(False, [])
-    if document.state is DocumentState.REGISTERED:
-        applied = complete_write(tx, context, document, SendResult.OK, observation=as_observation(document))
-        return applied._replace(registered=[]) if was_registered else applied
+    return _apply_results(tx, context, [(about, response)])[0]
+
+
+def _apply_results(tx: Transaction, context: Context, results: Sequence[_Result]) -> list[AppliedResult]:
+    """Apply results like `apply_result`. The writes of different records are completed together."""
+    pending: dict[int, Outcome] = {}
+    due_sides: set[Side] = set()
+    registered: list[list[Outcome]] = []
+
+    def complete_writes() -> None:
+        if pending:
+            due_sides.update(apply_results(tx, context, list(pending.values())))
+            pending.clear()
+
+    for (uid, related_id), response in results:
+        document = (
+            documents.by_uid(tx, context.cipher, uid)
+            if uid
+            else _document_for_message(tx, context, related_id)
+        )
+        registered.append([])
+        if document is None:
+            continue
+        if document.pair in pending:
+            complete_writes()
+        if (outcome := _store_result(tx, context, document, related_id, response)) is not None:
+            pending[document.pair] = outcome
+            if outcome.result is SendResult.OK and document.state is not DocumentState.REGISTERED:
+                registered[-1].append(outcome)
+    complete_writes()
+    return [AppliedResult(Side.GOSUSLUGI in due_sides, outcomes) for outcomes in registered]
+
+
+def _store_result(
+    tx: Transaction, context: Context, document: StoredDocument, related_id: str, response: RemdResponse
+) -> Outcome | None:
+    """Store a result in its document, and return the outcome of its write, or None if it is ignored."""
+    is_awaited = document.state is DocumentState.SENT and related_id in ("", document.contents.message)
+    if response.what == "taken" or not (response.what == "registered" or is_awaited):
+        return None
+    updated, response = store_response(tx, context, document, response)
+    if updated is None:
+        return None
+    if updated.state is DocumentState.REGISTERED:
+        return _outcome_of(tx, context, updated, SendResult.OK, observation=as_observation(updated))
     if response.what in WAITS:
-        return complete_write(tx, context, document, SendResult.UNREADY, unready=WAITS[response.what])
+        return _outcome_of(tx, context, updated, SendResult.UNREADY, unready=WAITS[response.what])
     result = SendResult.REFUSED if isinstance(response.error, Refused) else SendResult.WAIT
-    return complete_write(tx, context, document, result, error=response.error)
+    return _outcome_of(tx, context, updated, result, error=response.error)
 
 
 def _document_for_message(tx: Transaction, context: Context, message_id: str) -> StoredDocument | None:
@@ -281,7 +311,7 @@ def _document_for_message(tx: Transaction, context: Context, message_id: str) ->
     return document
 
 
-def complete_write(
+def _outcome_of(
     tx: Transaction,
     context: Context,
     document: StoredDocument,
@@ -290,8 +320,8 @@ def complete_write(
     observation: Observation | None = None,
     error: Transient | Refused | None = None,
     unready: Unready | None = None,
-) -> AppliedResult:
-    """Complete a document's write as if its request had just received this response.
+) -> Outcome:
+    """Return the outcome of a document's write, as if its request had just received this response.
 
     If that write has finished or was superseded, the response only updates the known remote state.
     """
@@ -327,6 +357,4 @@ def complete_write(
         correlation=delivery.correlation if delivery else "",
         first_at=delivery.first_at if delivery else context.clock.now(),
     )
-    outcome = Outcome(request=request, result=what, observation=observation, error=error, unready=unready)
-    due_sides = apply_results(tx, context, [outcome])
-    return AppliedResult(Side.GOSUSLUGI in due_sides, [outcome] if what is SendResult.OK else [])
+    return Outcome(request=request, result=what, observation=observation, error=error, unready=unready)

@@ -80,7 +80,7 @@ def mark_sent(
         is_version_forbidden=False,
     )
     if write is not None:
-        versions = documents.of_pair(tx, context.cipher, document.pair)
+        versions = () if write.origin else documents.of_pair(tx, context.cipher, document.pair)
         origin = write.origin or next(
             (version.contents.origin for version in versions if version.contents.origin), None
         )

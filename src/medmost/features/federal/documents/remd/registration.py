@@ -24,6 +24,7 @@ from medmost.features.federal.documents.remd.client import DAY, RemdClient, Remd
 from medmost.store.channels import documents
 from medmost.store.channels.documents import StoredDocument
 from medmost.store.database import Database
+from medmost.store.repeated_reads import sharing_reads
 from medmost.store.transaction import Transaction
 from medmost.sync.outbound.send import Outcome
 from medmost.sync.pairs.context import Context
@@ -118,7 +119,8 @@ class Registration:
         message_id = new_message_id(document.id)
 
         def prepare(tx: Transaction) -> DocumentCard:
-            card = self._build_card(tx, document)
+            # A group that locked organizations in any order could deadlock with another worker's group.
+            card = self._build_card(sharing_reads(tx), document)
             outcomes.mark_sent(tx, self._context, document, message_id, write)
             return card
 

@@ -2,7 +2,8 @@
 
 The estimate combines the assumptions in this file with the costs that `make city` measured, which are stored
 in `city.json`. Override any of them, for example with `--set visits_a_year=8`. To use your own hardware, run
-`make city ARGS="--json FILE"` and pass `--results FILE`.
+`make city ARGS="--json FILE"` and pass `--results FILE`. The costs of documents for REMD come from
+`make bench-documents` in the same way, with `documents.json` and `--documents FILE`.
 """
 
 from __future__ import annotations
@@ -26,6 +27,7 @@ from medmost.domain.traffic.pass_costs import (
 )
 
 RESULTS = Path(__file__).with_name("city.json")
+DOCUMENT_RESULTS = Path(__file__).with_name("documents.json")
 DEFAULT_ASSUMPTIONS: dict[str, float] = {
     # Data per insured person.
     "visits_a_year": 9,
@@ -59,6 +61,7 @@ DEFAULT_ASSUMPTIONS: dict[str, float] = {
     "link_import_ms": 2,
     # The rate limit agreed with the operators of the systems.
     "calls_a_minute": 60_000,
+    "remd_per_minute": 600,  # the setting remd.per_minute, which applies to each process
     # The response time of every call, and the settings deliver.in_flight and systems.gosuslugi.in_flight.
     "latency_ms": 200,
     "records_in_flight": 256,
@@ -81,6 +84,7 @@ DEFAULT_ASSUMPTIONS: dict[str, float] = {
 }
 POSITIVE_ASSUMPTIONS = (
     "calls_a_minute",
+    "remd_per_minute",
     "verify_upcoming",
     "verify_recent",
     "verify_all",
@@ -149,6 +153,18 @@ def measured_costs(path: Path) -> dict[str, float]:
             "journal_kb_a_change": peak["journal_kb_per_change"],
         }
     )
+
+
+def document_costs(path: Path) -> dict[str, float]:
+    """Return the assumptions that follow from the largest backlog of `make bench-documents`."""
+    results = json.loads(path.read_text(encoding="utf-8"))["current"]
+    backlog = results.get("large") or results["small"]
+    return {
+        "document_cpu_ms": backlog["cpu_ms"] + backlog["signing_cpu_ms"] + backlog["database_cpu_ms"],
+        "documents_a_second": backlog["per_second"],  # by one process
+        "document_kb": backlog["kb"],
+        "signer_calls_a_document": backlog["signer_calls"],
+    }
 
 
 def volumes(people: float, assumptions: Mapping[str, float]) -> dict[str, Volume]:
@@ -339,6 +355,25 @@ def requirements(people: float, assumptions: Mapping[str, float]) -> dict[str, f
     } | verification(people, assumptions)
 
 
+def document_requirements(people: float, assumptions: Mapping[str, float]) -> dict[str, float]:
+    """Return the additional resources for sending results to REMD, keyed by output label.
+
+    The daily load assumes that every patient has consented. REMD takes one document in each request.
+    """
+    yearly = people * assumptions["results_a_year"]
+    peak = yearly / 365 * assumptions["busiest_hour"] / 3600
+    per_process = min(assumptions["documents_a_second"], assumptions["remd_per_minute"] / 60)
+    history = volumes(people, assumptions)["result"].pairs
+    return {
+        "REMD: documents per second in the busiest hour": peak,
+        "REMD: signer calls per second": peak * assumptions["signer_calls_a_document"],
+        "REMD: delivery processes": math.ceil(peak / per_process / TARGET_UTILIZATION),
+        "REMD: additional cores": peak * assumptions["document_cpu_ms"] / 1000 / TARGET_UTILIZATION,
+        "REMD: growth of the state, GB a year": yearly * assumptions["document_kb"] / 1e6,
+        "REMD: sending the history, hours": history / per_process / assumptions["migration_processes"] / 3600,
+    }
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(
         description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
@@ -350,11 +385,18 @@ def main() -> None:
         "--set", action="append", default=[], metavar="NAME=NUMBER", help="override an assumption"
     )
     parser.add_argument("--results", type=Path, default=RESULTS, help="JSON file that `make city` wrote")
+    parser.add_argument(
+        "--documents", type=Path, default=DOCUMENT_RESULTS, help="JSON file that `make bench-documents` wrote"
+    )
     args = parser.parse_args()
     try:
         assumptions = DEFAULT_ASSUMPTIONS | measured_costs(args.results)
     except (OSError, ValueError, KeyError) as error:
         parser.error(f"{args.results} does not contain the results of `make city`: {error!r}")
+    try:
+        assumptions |= document_costs(args.documents)
+    except (OSError, ValueError, KeyError) as error:
+        parser.error(f"{args.documents} does not contain the results of `make bench-documents`: {error!r}")
     for override in args.set:
         name, _, value = override.partition("=")
         if name not in assumptions:
@@ -375,8 +417,9 @@ def main() -> None:
             f"{kind}: changes per day, thousands",
             [volumes(people, assumptions)[kind].changes / 1e3 for people in columns],
         )
-    for name in requirements(columns[0], assumptions):
-        print_row(name, [requirements(people, assumptions)[name] for people in columns])
+    for estimate in (requirements, document_requirements):
+        for name in estimate(columns[0], assumptions):
+            print_row(name, [estimate(people, assumptions)[name] for people in columns])
 
 
 def print_row(name: str, values: list[float]) -> None:

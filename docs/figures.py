@@ -40,6 +40,31 @@ SIZING_ROWS = {
     ),
 }
 """The English and Russian labels of the estimates that the manual takes from deploy/sizing.py."""
+DOCUMENT_SIZING_ROWS = {
+    "REMD: documents per second in the busiest hour": (
+        "Documents a second, at the peak",
+        "Документов в секунду, в пик",
+    ),
+    "REMD: signer calls per second": ("Signer calls a second", "Вызовов программы подписи в секунду"),
+    "REMD: additional cores": ("Additional CPU cores", "Дополнительных ядер"),
+    "REMD: growth of the state, GB a year": ("Database growth, GB a year", "Рост базы, ГБ в год"),
+    "REMD: sending the history, hours": ("Sending the history, hours", "Отправка истории, часов"),
+}
+DOCUMENT_ROWS = {
+    "small.documents": "Small backlog: documents",
+    "small.per_second": "Small backlog: documents a second",
+    "small.statements": "SQL statements per document",
+    "small.cpu_ms": "CPU time of medmost per document, ms",
+    "small.signing_cpu_ms": "CPU time of the signing programs per document, ms",
+    "small.database_cpu_ms": "CPU time of PostgreSQL per document, ms",
+    "large.documents": "Large backlog: documents",
+    "large.per_second": "Large backlog: documents a second",
+    "large.kb": "Database growth per document, KB",
+    "slow.per_second": "Documents a second, with a signer and a REMD of 200 ms each",
+    "serial.unsigned_percent": "Unsigned responses, with a signer of 200 ms that takes one call at a time, %",
+    "checks.share": "A new result's wait, as a share of the checks of unsigned documents",
+    "page.ratio": "Statements of the first `GET /signing`, 100 documents to 41",
+}
 CITY_ROWS = {
     "migration.pairs": "Record pairs",
     "setup.workers": "medmost processes",
@@ -147,6 +172,25 @@ def sizing(lang: str) -> str:
     return _estimates((50e3, MOSCOW), lang, {key: _text(labels, lang) for key, labels in SIZING_ROWS.items()})
 
 
+def document_sizing(lang: str) -> str:
+    """Return the additional resources for documents."""
+    labels = {key: _text(labels, lang) for key, labels in DOCUMENT_SIZING_ROWS.items()}
+    return _estimates((50e3, MOSCOW), lang, labels)
+
+
+def documents(lang: str) -> str:
+    """Return the measured phases of `make bench-documents`, with a column for each release."""
+    results = _results("documents")
+    titles = {"beside": "Previous release", "current": "This release"}
+    releases = {title: results[name] for name, title in titles.items() if name in results}
+    rows = []
+    for key, label in DOCUMENT_ROWS.items():
+        phase, name = key.split(".")
+        if all(phase in phases for phases in releases.values()):
+            rows.append((label, *(_number(phases[phase][name], lang) for phases in releases.values())))
+    return f"{table([HEADER[0], *releases], rows)}\n\n{_caption(results, lang)}"
+
+
 def detailed_sizing(lang: str) -> str:
     """Return all estimates for Moscow and for the whole country."""
     return _estimates((MOSCOW, 146e6), lang, {key: key for key in _estimate(MOSCOW, {})})
@@ -198,7 +242,18 @@ def bookings(lang: str) -> str:
 
 BLOCKS = {
     block.__name__: block
-    for block in (headline, sizing, detailed_sizing, settings, city, rate_limit, booking_rate, bookings)
+    for block in (
+        headline,
+        sizing,
+        detailed_sizing,
+        settings,
+        city,
+        rate_limit,
+        booking_rate,
+        bookings,
+        document_sizing,
+        documents,
+    )
 }
 
 
@@ -219,7 +274,10 @@ def _sizing_script() -> dict[str, Any]:
 def _estimate(people: float, overrides: Mapping[str, float]) -> dict[str, float]:
     script = _sizing_script()
     assumptions = script["DEFAULT_ASSUMPTIONS"] | script["measured_costs"](script["RESULTS"])
-    return dict(script["requirements"](people, assumptions | overrides))
+    assumptions |= script["document_costs"](script["DOCUMENT_RESULTS"]) | overrides
+    return dict(
+        script["requirements"](people, assumptions) | script["document_requirements"](people, assumptions)
+    )
 
 
 def _estimates(populations: Sequence[float], lang: str, labels: Mapping[str, str]) -> str:

@@ -14,7 +14,7 @@ from unittest.mock import patch
 from benchmarks.scale.case import Case, Phase
 from benchmarks.scale.installation import Installation
 from benchmarks.scale.multiply import LAST_COPY
-from benchmarks.scale.town import PILOT_KIND
+from benchmarks.scale.town import PILOT_KIND, UNSIGNED, register
 from medmost.bootstrap import open_app
 from medmost.features.administration.database import cli as database_commands
 from medmost.features.administration.keys import rotation
@@ -35,6 +35,7 @@ _EXPIRE_SLOTS = (
 _OUTDATE_VISITS = (
     "UPDATE pair_day SET day = 1 WHERE pair IN (SELECT pair FROM pair_day ORDER BY pair LIMIT 1000)"
 )
+_END_SIGNATURE_WAITS = "UPDATE delivery SET not_before = 0 WHERE state = 'waiting' AND reason = 'signature'"
 
 
 async def _start(city: Installation) -> None:
@@ -64,6 +65,13 @@ async def _synchronize_changes(city: Installation) -> None:
     await city.app.engine.run_until_idle(0)
 
 
+async def _register_document(city: Installation) -> None:
+    id_ = city.sql(f"{UNSIGNED} DESC LIMIT 2")[1]  # the operations use the latest one
+    await register(city, [id_])
+    if city.sql(f"SELECT state FROM document WHERE id = {id_}") != ["registered"]:
+        raise RuntimeError("the document was not registered")
+
+
 async def _remap_one_batch(city: Installation, kind: str) -> None:
     context = city.app.context
     database = city.app.database
@@ -91,6 +99,10 @@ def cases(city: Installation) -> Iterator[Case]:
     yield case("start", Phase.READS, partial(_start, city))
     for name in ("size", "retention"):
         yield case(f"database {name}", Phase.READS, partial(_command, city, name))
+    # These change little, and come first because the operations can stop or discard the deliveries.
+    check = partial(city.app.engine.run_until_idle, 0)
+    yield case("checks of unsigned documents", Phase.READS, check, _END_SIGNATURE_WAITS)
+    yield case("signing and registration of a document", Phase.READS, partial(_register_document, city))
     yield case("booking and cancellation", Phase.CHANGES, partial(_book_and_cancel, city))
     yield case("changes", Phase.CHANGES, partial(_synchronize_changes, city))
     yield case("purge of 1,000 slots", Phase.BACKGROUND, housekeeping, _EXPIRE_SLOTS)

@@ -67,10 +67,15 @@ async def signature(town: Installation, id_: int) -> bytes:
 
 
 async def _register_documents(town: Installation) -> None:
-    for id_ in town.sql(UNSIGNED)[:-3]:
+    await register(town, town.sql(UNSIGNED)[:-4])
+
+
+async def register(town: Installation, ids: list[int]) -> None:
+    """Sign documents, and wait for the results from REMD."""
+    for id_ in ids:
         await town.operate("documents.sign", id=id_, signature=await signature(town, id_))
     async with asyncio.timeout(300):
-        while town.sql("SELECT id FROM document WHERE state IN ('signed', 'sent')"):
+        while town.sql(f"SELECT id FROM document WHERE id = ANY(ARRAY{ids}) AND state IN ('signed', 'sent')"):
             await town.app.engine.run_until_idle(0)
             await asyncio.sleep(0.5)
     await town.app.engine.run_until_idle(0)

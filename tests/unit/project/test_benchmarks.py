@@ -263,6 +263,15 @@ def test_sizing_includes_the_journal_of_the_migration() -> None:
     assert estimates["journal (included in state), GB"] == estimates["pairs, millions"]
 
 
+def test_sizing_includes_documents() -> None:
+    default = sizing()
+    assert default["REMD: signer calls per second"] == pytest.approx(4 * 7.1, rel=0.05)
+    changed = sizing("--set=document_kb=20", "--set=remd_per_minute=60")
+    assert changed["REMD: growth of the state, GB a year"] == 1560
+    assert changed["REMD: delivery processes"] == 15
+    assert changed["REMD: sending the history, hours"] > default["REMD: sending the history, hours"]
+
+
 def test_sizing_names_verification_times_that_just_fit() -> None:
     load = "verification load (above 1, it is late)"
     cost = ("--set", "verify_ms_a_record=0.2", "--set", "latency_ms=0")

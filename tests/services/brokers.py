@@ -70,6 +70,15 @@ def exclusive_server(name: str) -> Iterator[str]:
 
 
 @contextmanager
+def own_server(name: str, folder: Path) -> Iterator[str]:
+    """Yield the URL of a new, empty server, and stop it at the end. `folder` is its state directory."""
+    try:
+        yield _start(name, folder)
+    finally:
+        _services(folder, "stop")
+
+
+@contextmanager
 def exclusive(name: str) -> Iterator[None]:
     """Hold a lock that all workers of this run share."""
     folder = Path(os.environ[FOLDER])

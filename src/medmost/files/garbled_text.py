@@ -48,6 +48,7 @@ _USUAL: Final = re.compile(r"[“„][^“”]+[“”]|[µ°±·]|(?<![А-я])[
 _CODE_PAGES: Final = ("cp1251", "cp866", "mac_cyrillic", "koi8_r", "iso8859_5")
 _MISREAD_AS: Final = ("cp1251", "cp866", "cp1252")
 _SAVED_AS: Final = ("utf-8", *_CODE_PAGES, "cp855")
+_TRIMMED: Final = ("", "\xa0")
 
 
 def garbled_line(sample: bytes, code_page: str) -> int | None:
@@ -108,8 +109,10 @@ def has_foreign_letter(text: str) -> bool:
 
 def other_readings(text: str) -> Iterator[str]:
     """Yield the Russian texts that turn into this one if they are decoded with the wrong code page."""
-    for misread_as, saved_as in product(_MISREAD_AS, _SAVED_AS):
+    # The letter «а» of the DOS code pages turns into a no-break space, which is trimmed from a cell.
+    for before, after, misread_as, saved_as in product(_TRIMMED, _TRIMMED, _MISREAD_AS, _SAVED_AS):
         with suppress(UnicodeError):
-            reading = text.encode(misread_as).decode(saved_as)
-            if reading != text and _RUSSIAN_TEXT.fullmatch(reading):
+            whole = before + text + after
+            reading = whole.encode(misread_as).decode(saved_as)
+            if reading != whole and _RUSSIAN_TEXT.fullmatch(reading):
                 yield reading

@@ -82,9 +82,11 @@ def omit_applicant(context: Context, pair: Pair, sent: Sent) -> bool:
     If that is rejected too, the cause was another one, and the next attempt names the applicant again.
     A request without a link is never repeated, because only the clerk can check who has applied.
     """
-    if pair.kind != REQUEST or sent.op != "create" or pair.requested:
+    if pair.kind != REQUEST or sent.op != "create":
         return False
     fields = context.mappings[REQUEST].read(Side.EMIAS, sent.doc or {}).fields
-    pair.omits_applicant = bool(fields.get("applicant_account") or fields.get("applicant_relation"))
-    pair.has_unnamed_applicant = pair.omits_applicant and fields.get("applicant_relation") != "linked"
+    relation = fields.get("applicant_relation")
+    has_link = not pair.requested or relation in ("linked", "other")  # the patient may have linked since
+    pair.omits_applicant = has_link and bool(fields.get("applicant_account") or relation)
+    pair.has_unnamed_applicant = pair.omits_applicant and relation != "linked"
     return pair.omits_applicant

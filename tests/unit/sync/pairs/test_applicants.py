@@ -309,6 +309,10 @@ async def test_strict_api_gets_no_request_without_a_link_or_its_applicant(desk):
     desk.env.emias.reject_writes("request", when=lambda doc: "applicantRelation" in doc)
     await desk.submit()
     assert (desk.requests(), await desk.tasks()) == ([], [("refused", 1)])
+    await desk.clinic.link(FIRST, account=str(ACCOUNT))
+    await desk.clinic.release("request", "refused")
+    await desk.wait()
+    assert (len(desk.requests()), await desk.tasks()) == (1, [])
 
 
 async def test_request_that_was_rejected_for_another_reason_names_the_applicant(desk):

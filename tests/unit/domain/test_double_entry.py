@@ -15,6 +15,7 @@ from medmost.domain.rollout.double_entry import (
     shared_fields,
     similarity,
     typo_distance,
+    with_current_status,
 )
 
 KIND = Kind(
@@ -101,3 +102,11 @@ def test_trailing_zeros_do_not_change_an_amount() -> None:
 def test_direction_is_described_in_words():
     assert direction_label("update e->g").en == "changed in EMIAS"
     assert direction_label("unknown").en == "unknown"
+
+
+def test_entered_current_status_is_expected_if_the_rows_are_the_same() -> None:
+    granted = {"id": "r2", "status_id": 3, "at": ROW["at"]}
+    written = {"name": "A", "history": [granted, ROW]}
+    entered = {"name": "a", "history": [ROW, granted]}
+    assert with_current_status(KIND, written, entered) == written | {"history": [ROW, granted]}
+    assert with_current_status(KIND, written, {"history": [ROW]}) == written

@@ -63,6 +63,15 @@ def differing(kind: Kind, names: Iterable[str], expected: Fields, actual: Fields
     return [name for name in names if not _is_equivalent(kind, name, expected.get(name), actual.get(name))]
 
 
+def with_current_status(kind: Kind, expected: Fields, entered: Fields) -> Fields:
+    """Expect the entered current status too, which appending the missing rows of a history does not set."""
+    return expected | {
+        name: rows
+        for name, rows in entered.items()
+        if kind.field(name).style is Style.GROW and history.in_sync(rows, expected.get(name))
+    }
+
+
 def organization(fields: Fields | None) -> str:
     """Return the OID of the record's organization, or an empty string if it has none."""
     return next((str(fields[name]) for name in ORGANIZATION if fields and fields.get(name)), "")

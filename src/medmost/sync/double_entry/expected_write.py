@@ -82,9 +82,9 @@ def compare_values(
         names = tuple(double_entry.non_empty(context.compared_fields(comparison.kind), entered, actual))
     if kind.channel == "fer":  # the hub's request has no descriptions, so they are no part of the entry
         names = tuple(name for name in names if name not in SLOT_DESCRIPTION)
-    expected = round_trip(
-        context.mappings[comparison.kind], comparison, {name: entered.get(name) for name in names}, target
-    )
+    compared = {name: entered.get(name) for name in names}
+    written = round_trip(context.mappings[comparison.kind], comparison, compared, target)
+    expected = double_entry.with_current_status(kind, written, compared)
     differing = tuple(double_entry.differing(kind, names, expected, actual))
     values = ComparedValues(
         expected={name: expected.get(name) for name in differing},

@@ -281,3 +281,33 @@ async def test_other_patients_policy_number_is_an_entry_error(tmp_path: Path) ->
             condition for condition in (await team.gate("request")).conditions if condition.name == "never"
         )
         assert never.threshold == 45  # comparisons still required; 0 after a never event
+
+
+@pytest.mark.parametrize("clinic_first", [True, False])
+@pytest.mark.parametrize(("shown", "mismatches"), [(2, []), (1, [("history",)])])
+async def test_same_rows_with_another_current_status_are_a_mismatch(
+    team: Clerks, clinic_first: bool, shown: int, mismatches: list[tuple[str]]
+) -> None:
+    env = team.env
+    await team.enter_in_both("policy")
+    await env.link(NUMBER)
+    await team.stage("request", "double-entry")
+    times = {2: "2026-11-20T14:23:02+03:00", 3: "2026-11-20T00:00:00+03:00"}
+    rows = [{"id": n, "statusId": status} for n, status in enumerate(times, 1)]
+    statuses = [row | {"date": times[row["statusId"]]} for row in rows]
+    history = [row | {"id": f"e{row['id']}", "at": times[row["statusId"]]} for row in rows]
+    order = {"id": 7, "orderAttributes": [{"name": "policyNumber", "value": NUMBER}]}
+    copy = env.gosuslugi.put("request", {"order": order | {"statuses": statuses[:1]}})
+    await team.read()
+    ref = env.emias.put("request", {"orderId": 7, "policyNumber": NUMBER, "history": history[:1]})
+    await team.read()
+    order |= {"statuses": statuses, "currentStatusHistoryId": shown}
+    entries = [
+        partial(env.gosuslugi.edit, "request", copy, order=order),
+        partial(env.emias.edit, "request", ref, history=history, statusId=3, statusAt=times[3]),
+    ]
+    for enter in reversed(entries) if clinic_first else entries:
+        enter()
+        await team.read()
+    await team.expire_grace_period()
+    assert [comparison.differing for comparison in await team.comparisons()] == mismatches

@@ -26,7 +26,9 @@ class Scope(NamedTuple):
         is_for_portal = kind.channel == "exchange"
         if self.sent is None:
             return is_for_portal or kind.channel in self.recipients
-        return kind.name in self.sent and (is_for_portal or self.sent[kind.name] == kind.channel)
+        listed = self.sent.get(kind.name)
+        # With КУ ФЭР, the text lists the visits that the clinic has booked as only stored.
+        return listed == kind.channel or (is_for_portal and listed not in (None, "fer"))
 
     def encode(self) -> str:
         """Return the stored form, such as `remd;result:remd visit:exchange`."""

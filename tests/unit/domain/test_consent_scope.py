@@ -19,6 +19,7 @@ RESULT = mappings()["result"].kind
         ({"result": "remd"}, "remd", True),
         ({"result": "remd"}, "exchange", True),
         ({"result": "exchange"}, "remd", False),
+        ({"result": "fer"}, "exchange", False),
         ({"visit": "exchange"}, "exchange", False),
     ],
 )

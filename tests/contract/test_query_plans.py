@@ -141,6 +141,8 @@ async def test_routine_work_scans_no_growing_table(
     scans_by_job["background jobs"] = large.scans()
     for name in ("status", "counts", "shift.show", "clinics.activity"):
         await large.operate(name)
+    for sample in (refs.count_up_to, refs.first_states):  # the bookings among the visits
+        await large.backend.database.read(partial(sample, kind="visit", side="gosuslugi", limit=10))
     scans_by_job["status"] = large.scans()
     for state in (None, "outdated", "conflict"):
         await list_pairs(large.app, ListPairs(state=state))

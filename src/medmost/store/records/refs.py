@@ -20,6 +20,7 @@ from medmost.store.transaction import (
 
 RefLocation = tuple[int | None, int | None]
 """The ID of a record's pair, and the version of its tombstone if the record is unknown."""
+_FIRST_REFS = "FROM alias WHERE kind = ? AND side = ? ORDER BY ref LIMIT ?"
 
 
 def query_locations(
@@ -50,6 +51,19 @@ def pair_ids(tx: Transaction, kind: str, side: str, refs: Sequence[str]) -> dict
 
 def pair_id_for(tx: Transaction, kind: str, side: str, ref: str) -> int | None:
     return pair_ids(tx, kind, side, [ref]).get(ref)
+
+
+def count_up_to(tx: Transaction, kind: str, side: str, limit: int) -> int:
+    """Return the number of a side's current and previous refs, or `limit` if there are more."""
+    query = f"SELECT COUNT(*) FROM (SELECT ref {_FIRST_REFS}) AS known"
+    return int(tx.execute(query, (kind, side, limit)).fetchone()[0])
+
+
+def first_states(tx: Transaction, kind: str, side: str, limit: int) -> list[str | None]:
+    """Return the pair state for each of a side's first refs, or None if it is not a pair's current ref."""
+    state = f"SELECT state FROM pair WHERE id = known.pair AND {side[0]}_ref = known.ref"
+    query = f"SELECT ({state}) FROM (SELECT ref, pair {_FIRST_REFS}) AS known"
+    return [row[0] for row in tx.execute(query, (kind, side, limit))]
 
 
 class RefState(NamedTuple):

@@ -16,6 +16,7 @@ from medmost.domain.record import Side
 from medmost.domain.states import PairState
 from medmost.features.citizens.citizen import history
 from medmost.features.daily_work.patients.coverage import measure_coverage
+from medmost.features.daily_work.status import unsent
 from medmost.features.daily_work.status.collect import current_status
 from medmost.features.daily_work.status.schemas import is_in_sync
 from medmost.features.reconciliation.audit.compare import audit
@@ -182,6 +183,40 @@ async def test_only_a_booking_through_fer_is_counted_and_has_a_task(tmp_path: Pa
         env.emias.put("visit", env.emias.doc("visit", booked) | {"status": "unheard of"}, booked)
         await env.synchronize()
         assert sum((await task_causes(env)).values()) == 1
+
+
+@pytest.mark.parametrize(
+    ("sample_size", "max_counted", "desk_is_last", "expected"),
+    [(3, 9, True, 2), (3, 9, False, 2), (1, 9, True, 2), (1, 2, True, 2), (1, 2, False, 6)],
+)
+async def test_count_of_bookings_does_not_depend_on_the_newest_visits(
+    tmp_path: Path,
+    monkeypatch: pytest.MonkeyPatch,
+    sample_size: int,
+    max_counted: int,
+    desk_is_last: bool,
+    expected: int,
+) -> None:
+    """Only beyond `MAX_COUNTED_BOOKINGS` are the newest visits a sample."""
+    monkeypatch.setattr(unsent, "SAMPLE_SIZE", sample_size)
+    monkeypatch.setattr(unsent, "MAX_COUNTED_BOOKINGS", max_counted)
+    async with booking_env(tmp_path) as (env, hub):
+        await env.link(fer_hub.ANNA)
+
+        async def book() -> None:
+            for patient in (fer_hub.ANNA, fer_hub.BORIS):
+                await hub.identify(patient)
+                assert (await hub.book((await hub.free_times())[0])).booking
+
+        async def enter_at_desk() -> None:
+            for day in range(10, 14):
+                env.emias.put("visit", visit(Side.EMIAS, fer_hub.ANNA, day))
+
+        for step in (book, enter_at_desk) if desk_is_last else (enter_at_desk, book):
+            await step()
+            await env.synchronize()
+        counts = (await current_status(env.engine)).kinds["visit"]
+        assert (counts.level, counts.unsent) == (expected, 6 - expected)
 
 
 async def test_plan_follows_the_channel(tmp_path: Path) -> None:

@@ -53,6 +53,7 @@ class KindStatus(Struct, kw_only=True):
     `rechecking` means that a changed mapping is being applied to the stored records, while writes continue.
     `findings` counts the pairs that are not in `level` only because an audit has found a difference.
     `unsent` counts the pairs that the channel never sends and that need no operator. No state includes them.
+    Beyond 1,000 bookings through КУ ФЭР, the division of visits between it and `level` is an estimate.
     """
 
     stage: str

@@ -141,6 +141,8 @@ async def test_doctor_with_a_local_role_is_shown_without_a_schedule(role: dict) 
         (coded("ENT", "urn:local") | {"text": "Оториноларинголог"}, 2),
         (coded("PRF", "urn:local") | {"text": "Направивший врач"}, 1),
         (coded("REF", "urn:local"), 1),
+        (coded("referrer", "urn:local") | {"text": "Врач"}, 1),
+        (coded("PPRF", "https://clinic.example/v3-ParticipationType") | {"text": "Врач"}, 2),
         (coded("SPRF") | {"text": "Врач"}, 1),
         (coded("REF") | {"text": "Врач"}, 1),
     ],

@@ -47,7 +47,7 @@ def role_of(participant: Doc) -> Role:
         return Role.ATTENDING
     if stated & _ASSISTING_CODES:
         return Role.SECONDARY
-    wordings = [*map(label, concepts), *stated]
+    wordings = [*map(label, concepts), *(code for role in concepts for _, code in codes(role))]
     if stated & _BYSTANDER_CODES or any(map(_BYSTANDER_WORDS.search, wordings)):
         return Role.BYSTANDER
     is_standard = any(_is_standard(system) for role in concepts for system, _ in codes(role))
@@ -70,5 +70,5 @@ def _codes(participant: Doc) -> set[str]:
         code
         for role in elements(participant, "type")
         for system, code in codes(role)
-        if is_hl7(system) or not label(role)
+        if is_hl7(system) or _is_standard(system) or not label(role)
     }

@@ -200,13 +200,20 @@ async def check_documents(app: App, request: CheckDocuments) -> DocumentCheck:
     channels = app.config.systems.gosuslugi.channels
     sent_kinds = [kind for kind in EDITIONS if channels.get(kind) != "none"]
     kinds = resolve_kinds(app, request.kind) if request.kind else sent_kinds
+    response = await check_latest(app, kinds, request.limit)
+    response.wrong_units = await wrong_units(app.database, app.context.cipher, app.drafts.own_codes, kinds)
+    return response
+
+
+async def check_latest(app: App, kinds: Sequence[str], limit: int) -> DocumentCheck:
+    """Check the latest records, without the search of all stored documents for wrong units."""
     summary = CheckSummary(app.drafts.own_codes)
     passing = 0
     async with aclosing(Validator(app.config.folder / "rules")) as validator:
         for kind in kinds:
             for edition in await app.database.read(partial(app.drafts.in_use, kind=kind)):
                 await validator.load(edition)  # a package is checked even if there are no records yet
-            ids = await app.database.read(partial(pairs.latest_ids, kind=kind, limit=request.limit))
+            ids = await app.database.read(partial(pairs.latest_ids, kind=kind, limit=limit))
             for start in range(0, len(ids), BATCH_SIZE):
                 batch = ids[start : start + BATCH_SIZE]
                 for draft in (await app.database.read(partial(app.drafts.previews, ids=batch))).values():
@@ -219,7 +226,6 @@ async def check_documents(app: App, request: CheckDocuments) -> DocumentCheck:
     response.without_rules = sorted(validator.missing)
     response.passing = passing
     response.warnings = await app.database.read(partial(visibility_warnings, drafts=app.drafts, kinds=kinds))
-    response.wrong_units = await wrong_units(app.database, app.context.cipher, app.drafts.own_codes, kinds)
     return response
 
 

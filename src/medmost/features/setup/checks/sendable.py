@@ -9,8 +9,7 @@ from medmost.app import App
 from medmost.auth import store as accounts
 from medmost.domain.errors import MedmostError
 from medmost.domain.states import DocumentState
-from medmost.features.federal.documents.schemas import CheckDocuments
-from medmost.features.federal.documents.service import MAX_DOCTORS, check_documents
+from medmost.features.federal.documents.service import MAX_DOCTORS, check_latest
 from medmost.features.federal.documents.visibility import document_kinds
 from medmost.features.setup.checks.findings import general_finding
 from medmost.features.setup.checks.schemas import CheckFinding
@@ -42,7 +41,7 @@ async def _check_sample(app: App, kind: str) -> CheckFinding:
     title = app.context.kind(kind).title
     advice = _("run medmost documents check for the details")
     try:
-        result = await check_documents(app, CheckDocuments(kind=kind, limit=SAMPLE_SIZE))
+        result = await check_latest(app, [kind], SAMPLE_SIZE)
     except MedmostError as error:
         message = _("{kind}: the documents cannot be checked ({code})").format(kind=title, code=error.code)
         return general_finding(DOCUMENTS, message, "warning", advice)

@@ -7,20 +7,26 @@ from types import SimpleNamespace
 import pytest
 
 from medmost.auth import store as accounts
+from medmost.config.settings import AuditSettings
 from medmost.domain.record import Side
 from medmost.features.federal.booking.posts import load_posts
+from medmost.features.federal.documents import wrong_units
 from medmost.features.setup.checks.bookable import check_booking
 from medmost.features.setup.checks.cli import print_findings
 from medmost.features.setup.checks.connectivity import check
+from medmost.features.setup.checks.findings import FindingsBuilder
 from medmost.features.setup.checks.merging import merge_warnings
 from medmost.features.setup.checks.schemas import CheckedSystems
 from medmost.features.setup.checks.sendable import check_sending
+from medmost.features.setup.checks.unnoticed_service import check_unnoticed
+from medmost.store import settings
 from medmost.store.controls import stages
 from medmost.systems.settings import FerSettings, RemdSettings
 from support.documents import clinic as documents
 from support.fakes.fer_hub import CHANNELS, CLINIC, booking_env, record
 from support.fakes.remd import Register
 from support.memory import fhir_clinic as fhir
+from support.memory import unannounced_clinic
 
 
 def app_of(env, folder, channels=CHANNELS, forward=""):
@@ -92,7 +98,9 @@ async def test_incomplete_documents_and_doctors_without_an_account_are_counted(t
         env.emias.put("result", documents.record("result", document_id="LAB-2", doctor_snils=None))
         await documents.deliver(env)
         app = app_of(env, tmp_path, documents.CHANNELS)
+        await env.database.write(lambda tx: settings.delete(tx, wrong_units.SETTING))  # as after an upgrade
         results, vaccinations, doctors = await check_sending(app)
+        assert await env.database.read(lambda tx: settings.setting(tx, wrong_units.SETTING)) is None
         assert [results.severity, vaccinations.severity, doctors.severity] == ["warning", "ok", "warning"]
         assert "1 of the latest 2" in results.en
         assert "SNILS" in results.en
@@ -121,3 +129,23 @@ async def test_unused_fhir_fields_are_no_warning_and_one_cause_is_one(monkeypatc
     assert warnings["MM-CHECK-COVERAGE"].kind == "policy"
     assert warnings["MM-CHECK-DELETES"].en.endswith("vaccination: polling cannot detect deleted records")
     assert warnings["MM-CHECK-DELETES"].en.count("polling") == 1
+
+
+@pytest.mark.parametrize(("read", "count"), [("read: {gone: [404]}", 0), ("", 1)])
+async def test_unnoticed_deletions_are_one_warning(tmp_path, read, count):
+    file = unannounced_clinic.WITH_VISITS.replace("read: {gone: [404]}", read)
+    async with unannounced_clinic.synchronized(tmp_path, 1, file) as world:
+        env = world.env
+        systems = SimpleNamespace(emias=env.systems[Side.EMIAS]._settings)
+        app = SimpleNamespace(
+            context=env.context,
+            database=env.database,
+            systems=env.systems,
+            verification=world.verification,
+            config=SimpleNamespace(audit=AuditSettings(), systems=systems),
+        )
+        findings = FindingsBuilder(Side.EMIAS)
+        await check_unnoticed(findings, app)
+    warnings = [finding.en for finding in findings.findings if finding.severity == "warning"]
+    assert len(warnings) == count
+    assert all(word in text.lower() for text in warnings for word in ("result", "visit", "never noticed"))

@@ -27,6 +27,8 @@ from medmost.store.transaction import Transaction
 from medmost.sync.pairs.working_set import WorkingSet
 
 RECENT_SECONDS: Final = 7 * 86_400
+MAX_RANKED: Final = 500
+"""The number of a doctor's oldest documents from which a batch is chosen."""
 
 
 async def list_own_documents(app: App, request: ListOwnDocuments) -> OwnDocuments:
@@ -38,12 +40,15 @@ async def list_own_documents(app: App, request: ListOwnDocuments) -> OwnDocument
 
     def read(tx: Transaction) -> OwnDocuments:
         work = WorkingSet(tx, app.context)
-        queue = documents.in_state(tx, cipher, DocumentState.UNSIGNED, MAX_BATCH + 1, chosen=own)
+        queue = documents.in_state(tx, cipher, DocumentState.UNSIGNED, MAX_RANKED, chosen=own)
+        registered = documents.latest_registered(tx, cipher, [document.pair for document in queue])
+        if len(queue) > MAX_BATCH:
+            queue.sort(key=lambda document: not (document.pair in registered or _needs_attention(document)))
+        batch = queue[:MAX_BATCH]
         recent = documents.recently_signed(tx, cipher, request.signer, work.now - RECENT_SECONDS, MAX_BATCH)
-        work.load(document.pair for document in (*queue, *recent))
-        unsigned = [document for document in queue[:MAX_BATCH] if is_authorized(work, document)]
+        work.load(document.pair for document in (*batch, *recent))
+        unsigned = [document for document in batch if is_authorized(work, document)]
         signed = [document for document in recent if _is_listed(work, document)]
-        registered = documents.latest_registered(tx, cipher, [document.pair for document in unsigned])
         disclose(View.RECORD, *(document.pair for document in unsigned))
         disclose(View.LIST, *(document.pair for document in signed))
         return OwnDocuments(
@@ -68,6 +73,10 @@ async def show_own_files(app: App, request: ShowOwnFiles) -> list[OwnFile]:
         ]
 
     return await app.database.read(read)
+
+
+def _needs_attention(document: StoredDocument) -> bool:
+    return bool(document.contents.return_reason or read_preview(document.contents.file).abnormal)
 
 
 def _is_listed(work: WorkingSet, document: StoredDocument) -> bool:

@@ -154,7 +154,7 @@ class SignedDocument(Struct, kw_only=True):
 
 
 class OwnDocuments(Struct):
-    """A doctor's oldest unsigned documents, and the latest of those that were signed in the last week."""
+    """A doctor's next unsigned documents, and the latest of those that were signed in the last week."""
 
     rows: list[OwnDocument] = []
     has_more: bool = False

@@ -15,6 +15,7 @@ from lxml import html
 
 from medmost.domain.limits import MAX_SIGNATURE_BYTES
 from medmost.domain.states import DocumentState
+from medmost.features.federal.documents import doctor_service
 from medmost.features.federal.documents.doctor_service import RECENT_SECONDS
 from medmost.store.channels import documents
 from medmost.store.channels.documents import ReturnReason
@@ -114,6 +115,23 @@ async def test_abnormal_and_corrected_values_come_first_and_are_open(env, doctor
     *_, last = page.xpath("//*[@data-document]")
     assert (last.xpath("details/@open"), texts(last, ".//mark")) == ([], [])
     assert "Гемоглобин общий: 135 г/л" in last.text_content()
+
+
+async def test_documents_that_need_attention_come_before_a_full_batch(env, doctor, monkeypatch) -> None:
+    monkeypatch.setattr(doctor_service, "MAX_BATCH", 4)
+    (corrected,) = await add_results(env, result("corrected"))
+    await change(env, *await unsigned(env), state=DocumentState.REGISTERED)
+    await add_results(env, *(result(f"normal{number}") for number in range(4)))
+    await add_results(env, result("returned"))
+    *_, returned = await unsigned(env)
+    contents = msgspec.structs.replace(returned.contents, return_reason=ReturnReason(True))
+    await change(env, returned, contents=contents)
+    env.backend.emias.edit("result", corrected, **result("corrected", "140"))
+    await add_results(env, result("low", "90", "low"))
+    page = await page_of(doctor)
+    *first, last = (text.split()[0] for text in texts(page, "//*[@data-study]"))
+    assert (sorted(first), last) == (["corrected", "low", "returned"], "normal0")
+    assert texts(page, "//h1") == ["My documents 4+"]
 
 
 @pytest.mark.parametrize(

@@ -21,13 +21,16 @@ from medmost.store.channels.documents import StoredDocument
 from support.console.server import CONFIG, Client, ConsoleEnv, app_of, serve_console
 from support.console.users import add_accounts
 from support.documents.clinic import DOCTOR, DRAFTS, clinic, deliver, record, waiting
+from support.fakes.remd import Register
 from support.memory.app import mappings
 
 
 @asynccontextmanager
-async def doctors_console(folder: Path) -> AsyncIterator[ConsoleEnv]:
+async def doctors_console(folder: Path, register: Register | None = None) -> AsyncIterator[ConsoleEnv]:
     """Start the console. The account `doctor` has the SNILS of the doctor of every result."""
-    async with clinic(folder) as env:
+    async with clinic(folder, remd=register.at(folder) if register else None) as env:
+        if register:
+            register.connect(env)
         await env.database.write(add_accounts)
         port = free_port()
         console = ConsoleSettings(port=port, public_url=f"http://127.0.0.1:{port}", second_factor=())

@@ -6,7 +6,7 @@ import hashlib
 from typing import Final, Literal
 
 from medmost.app import App
-from medmost.domain.states import DocumentState, View
+from medmost.domain.states import DocumentState, Presence, View
 from medmost.features.common.service import record_summary
 from medmost.features.federal.documents.cda.preview import read_preview
 from medmost.features.federal.documents.remd.outcomes import is_authorized
@@ -61,16 +61,14 @@ async def list_own_documents(app: App, request: ListOwnDocuments) -> OwnDocument
 
 
 async def show_own_files(app: App, request: ShowOwnFiles) -> list[OwnFile]:
-    """Return the files of a doctor's documents, or raise an error of `load_if_consented`."""
+    """Return the files that still await a doctor's signature, or raise an error of `load_if_consented`."""
 
     def read(tx: Transaction) -> list[OwnFile]:
         work = WorkingSet(tx, app.context)
         found = load_if_consented(work, request.ids, request.signer)
-        disclose(View.RECORD, *(document.pair for document in found))
-        return [
-            OwnFile(id=item.id, file=item.contents.file.decode(), is_waiting=_is_waiting(work, item))
-            for item in found
-        ]
+        waiting = [document for document in found if _is_waiting(work, document)]
+        disclose(View.RECORD, *(document.pair for document in waiting))
+        return [OwnFile(id=document.id, file=document.contents.file.decode()) for document in waiting]
 
     return await app.database.read(read)
 
@@ -80,10 +78,11 @@ def _needs_attention(document: StoredDocument) -> bool:
 
 
 def _is_listed(work: WorkingSet, document: StoredDocument) -> bool:
-    """Return whether a signed document may be listed. Its record may have moved to another patient since."""
+    """Return whether a signed document may be listed. Its record may be deleted or another patient's now."""
     row = work.rows.get(document.pair)
-    is_same_patient = row is not None and work.same_patient(document.patient, row.patient_index)
-    return is_same_patient and is_authorized(work, document)
+    if row is None or row.pair.emias.presence == Presence.GONE:
+        return False
+    return work.same_patient(document.patient, row.patient_index) and is_authorized(work, document)
 
 
 def _is_waiting(work: WorkingSet, document: StoredDocument) -> bool:

@@ -127,7 +127,9 @@ async def _requested_files(request: WebRequest, ports: ConsolePorts) -> list[Own
     ids = {int(text) for text in request.query_params.getall("id", []) if _DOCUMENT_ID.fullmatch(text)}
     if not 0 < len(ids) <= MAX_BATCH:
         raise _batch_error()
-    return await ports.run(ShowOwnFiles(sorted(ids), _snils(request)))
+    if files := await ports.run(ShowOwnFiles(sorted(ids), _snils(request))):
+        return files
+    raise document_changed_error(min(ids))
 
 
 @get("/signing", include_in_schema=False, opt=_OWN_DOCUMENTS)
@@ -148,8 +150,6 @@ async def plugin_script(ports: Ports) -> Response[bytes]:
 async def own_file(request: WebRequest, ports: Ports) -> Response[bytes]:
     """Return the exact bytes of a document for the page's script, if it still awaits a signature."""
     document, *__ = await _requested_files(request, ports)
-    if not document.is_waiting:
-        raise document_changed_error(document.id)
     headers = {"content-disposition": f'attachment; filename="{document.id}.xml"'}
     return Response(document.file.encode(), media_type="application/xml", headers=headers)
 

@@ -169,11 +169,10 @@ class ListOwnDocuments(Request[OwnDocuments]):
 
 
 class OwnFile(Struct, kw_only=True):
-    """A document's file. `is_waiting` is false if it is signed, or if its record has changed."""
+    """The file of a document that awaits a signature. Signed and outdated documents are omitted."""
 
     id: int
     file: str
-    is_waiting: bool
 
 
 @operation("documents.own_files", Right.OWN_DOCUMENTS)

@@ -31,6 +31,7 @@ from support.documents.doctors_console import (
     unsigned,
     upload,
 )
+from support.fakes.remd import Register
 from support.stored_links import all_links
 
 pytestmark = pytest.mark.slow
@@ -166,6 +167,34 @@ async def test_signed_documents_are_listed_for_a_week_while_the_patient_consents
     (link,) = await env.backend.database.read(lambda tx: all_links(tx, context.cipher))
     await env.backend.database.write(lambda tx: close_link(tx, context, link.id, "anna"))
     assert (await page_of(doctor)).xpath("//@data-signed | //@data-document") == []
+
+
+async def test_withdrawn_document_is_neither_listed_nor_served(tmp_path: Path) -> None:
+    register = Register()
+    async with doctors_console(tmp_path, register) as env, env.browser("doctor") as doctor:
+        _, deleted, moved = await add_results(env, *map(result, ("current", "deleted", "moved")))
+        ids = [document.id for document in await unsigned(env)]
+        await sign_all(env.backend, tmp_path)
+        await register.work()
+        env.backend.emias.remove("result", deleted)
+        env.backend.emias.edit("result", moved, policyNumber="7756410834100027")
+        await add_results(env, result("unsigned"))
+        (waiting,) = await unsigned(env)
+        assert (await page_of(doctor)).xpath("//@data-signed") == [str(ids[0])]
+        query = [("ids", id_) for id_ in (*ids, waiting.id)]
+        _, files = await doctor.request("GET", "/api/v1/documents/own/files", params=query)
+        assert [file["id"] for file in files] == [waiting.id]
+        assert b"MM-DOC-CHANGED" in (await doctor.request("GET", f"/signing/archive?id={ids[1]}"))[1]
+
+
+async def test_documents_of_a_suspended_link_are_neither_listed_nor_served(env, doctor) -> None:
+    await add_results(env, result("first"))
+    (document,) = await unsigned(env)
+    (policy,) = env.backend.emias.refs("policy")
+    env.backend.emias.edit("policy", policy, firstName="Зоя", birthDate="1944-01-01", snils="20000000119")
+    await deliver(env.backend)
+    assert (await page_of(doctor)).xpath("//@data-document") == []
+    assert (await doctor.request("GET", f"/signing/file?id={document.id}"))[1]["code"] == "MM-DOC-CONSENT"
 
 
 async def test_another_doctor_gets_nothing(env, doctor, tmp_path) -> None:

@@ -138,7 +138,7 @@ async def test_documents_that_need_attention_come_before_a_full_batch(env, docto
 @pytest.mark.parametrize(
     ("reason", "sentence"),
     [
-        (ReturnReason(True, "ЭП <не> верна"), "REMD has rejected your signature. ЭП <не> верна"),
+        (ReturnReason(True, "её ЭП <не> верна"), "REMD has rejected your signature. Её ЭП <не> верна"),
         (ReturnReason(False), "The document has changed since you signed it."),
     ],
 )

@@ -18,6 +18,8 @@ from medmost.features.daily_work.tasks.causes import advice_for
 from medmost.features.daily_work.tasks.schemas import ListTasks, ShowTask
 from medmost.features.federal.documents import signing_queue
 from medmost.features.federal.documents.channel import RemdChannel
+from medmost.features.federal.documents.remd.callbacks import apply_result
+from medmost.features.federal.documents.remd.client import _classify_errors
 from medmost.features.federal.documents.remd.error_table import load_error_actions
 from medmost.features.federal.documents.schemas import ListDocuments
 from medmost.features.records.pairs.schemas import ReleasePair
@@ -130,6 +132,39 @@ async def test_doctor_is_not_asked_without_end(site: Site, code: str, party: str
     await site.release()
     await site.register.work()
     assert await site.env.states("result") == {"level": 1}
+
+
+async def test_corrected_record_can_return_to_its_doctor_again(site: Site) -> None:
+    ref = await site.add()
+    for _ in range(2):
+        await site.register.work("SIGNATURE_VERIFICATION_ERROR")
+        await site.advance()
+    await site.register.work("NO_SNILS")
+    site.env.emias.edit("result", ref, conclusion="Исправлено")
+    await site.advance()
+    await site.register.work("SIGNATURE_VERIFICATION_ERROR")
+    await site.advance()
+    assert (site.signatures, await run(site.app, ListTasks())) == (5, [])
+
+
+async def test_another_doctor_does_not_get_the_reason(site: Site) -> None:
+    ref = await site.add()
+    await site.register.work("SIGNATURE_VERIFICATION_ERROR")
+    site.env.emias.edit("result", ref, doctor=record("result")["doctor"] | {"snils": "11223344595"})
+    await site.advance(signs=False)
+    (document,) = await waiting(site.env)
+    assert (document.contents.doctor, document.contents.return_reason) == ("11223344595", None)
+
+
+async def test_stopped_document_keeps_its_signature_despite_other_errors(site: Site) -> None:
+    await site.add()
+    ((uid, (message, _)),) = site.register.cards.items()
+    del site.register.cards[uid]
+    response = _classify_errors([("DIGEST_MISMATCH", ""), BAD_CERTIFICATE], load_error_actions())
+    await site.env.database.write(lambda tx: apply_result(tx, site.env.context, (uid, message), response))
+    await site.advance()
+    await site.register.work()
+    assert (await site.env.states("result"), site.signatures) == ({"level": 1}, 1)
 
 
 async def test_forbidden_correction_gets_a_task_after_one_signature(site: Site) -> None:

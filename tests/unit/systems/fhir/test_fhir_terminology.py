@@ -87,6 +87,11 @@ async def clinic(tmp_path: Path) -> AsyncIterator[FhirClinic]:
             None,
         ),
         (
+            {"interpretation": [coded("L", "urn:local")], "referenceRange": [{"low": {"value": 160}}]},
+            {"flag": "low"},
+            None,
+        ),
+        (
             {"interpretation": [coded("LL", f"urn:oid:{NSI}99.2.257")]},
             {"flag": "low"},
             "Внимание, критическое значение: Гемоглобин 141 г/л\nГемоглобин: критически низкое значение",

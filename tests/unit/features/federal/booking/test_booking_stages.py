@@ -10,6 +10,7 @@ import pytest
 
 from medmost.config.settings import GateSettings
 from medmost.domain.errors import Transient
+from medmost.domain.record import Side
 from medmost.features.rollout.stages import gate
 from medmost.store.controls import stages
 from medmost.systems.http.transport import HttpResponse
@@ -221,6 +222,7 @@ async def test_forwarded_booking_needs_no_review(tmp_path):
         staff = Clerks(env, DEMO)
         await staff.stage("visit", "double-entry")
         await env.database.write(lambda tx: tx.execute("UPDATE trial SET began_at = 0"))  # EMIAS' own clock
+        await env.database.write(lambda tx: tx.execute("UPDATE link SET created_at = 0"))
         starts = at(None, 25)
         hub = connect_hub(env, default_hub.client, forward=RespondingService(starts, "SUCCESS"))
         await hub.identify(ANNA)
@@ -237,6 +239,23 @@ async def test_forwarded_booking_needs_no_review(tmp_path):
         assert [item.holds for item in (await staff.gate("visit")).conditions if item.name == "audit"] == [
             True
         ]
+
+
+async def test_clinics_change_to_a_booking_by_medmost_is_compared(tmp_path):
+    """No other service reports it to the hub."""
+    async with booking_env(tmp_path) as (env, hub):
+        await env.link(ANNA)
+        await hub.identify(ANNA)
+        await hub.book((await hub.free_times())[0])
+        await env.synchronize()
+        staff = Clerks(env, DEMO)
+        await staff.stage("visit", "double-entry")
+        await env.database.write(lambda tx: tx.execute("UPDATE trial SET began_at = 0"))  # EMIAS' own clock
+        await env.database.write(lambda tx: tx.execute("UPDATE link SET created_at = 0"))
+        (ref,) = env.emias.refs("visit")
+        staff.change(Side.EMIAS, "visit", ref, status="cancelled")
+        await env.synchronize()
+        assert [item.operation for item in await staff.comparisons("waiting")] == ["update"]
 
 
 async def test_reading_the_lists_from_the_start_does_not_stop_bookings(tmp_path: Path) -> None:

@@ -56,6 +56,8 @@ async def test_double_entry_asks_only_for_what_fer_can_do(tmp_path):
             assert "create e->g" not in trial.profile
             profile = trial.profile.replace('"covered":[', '"covered":["create e->g",')
             trials.save(tx, replace(trial, profile=profile))
+            tx.execute("UPDATE trial SET began_at = 0")  # EMIAS has its own clock
+            tx.execute("UPDATE link SET created_at = 0")
 
         await env.database.write(record_as_before)
         env.emias.put(

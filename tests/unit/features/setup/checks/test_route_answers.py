@@ -5,6 +5,7 @@ from __future__ import annotations
 from types import SimpleNamespace
 
 import pytest
+from msgspec.structs import replace
 
 from medmost.auth import store as accounts
 from medmost.config.settings import AuditSettings
@@ -110,6 +111,10 @@ async def test_incomplete_documents_and_doctors_without_an_account_are_counted(t
         account = accounts.UserAccount(
             name="vera", role="doctor", password="", created_at=0.0, created_by="", snils=snils
         )
+        snils = env.context.cipher.encrypt("account", "former", None, documents.DOCTOR.encode())
+        disabled = replace(account, name="former", disabled_at=1.0, snils=snils)
+        await env.database.write(lambda tx: accounts.add(tx, disabled))
+        assert (await check_sending(app))[-1].severity == "warning"
         await env.database.write(lambda tx: accounts.add(tx, account))
         assert (await check_sending(app))[-1].severity == "ok"
 

@@ -17,6 +17,7 @@ from medmost.domain.reasons import (
     UNNAMED_APPLICANT,
     UNSEEN_NOTE,
     UNSERVED_FILE,
+    VIOLATION_CODE,
     Reason,
 )
 from medmost.domain.record import POLICY, Side
@@ -607,8 +608,13 @@ REMD_ADVICE: Final = {
         "The clinic cannot correct this error. An administrator follows the response, or asks the REMD "
         "operator. Then check the records again. An unchanged document needs no new signature."
     ),
+    VIOLATION_CODE: Label(
+        "The document violates the ministry's rules. An administrator runs “medmost documents check”, and "
+        "corrects the template or the package, or has the clinic correct the value that the rule names. The "
+        "documents then go to their doctors automatically."
+    ),
 }
-"""The advice for each rejection by REMD that only an administrator can resolve."""
+"""The advice for each rejected document that only an administrator can resolve."""
 _OTHER_HOLDER_ADVICE: Final = Label(
     "If a newborn's card has the mother's policy number, do not revoke her link. Resume it after the child's "
     "card has its own number."
@@ -644,7 +650,9 @@ def administrator_rejection(cause: str, detail: str) -> str:
     """Return the key in `REMD_ADVICE` of a rejection that the clinic cannot resolve, or an empty string."""
     side, __, code = detail.partition(" ")
     is_rejection = cause in ("refused", "correction_held") and side == Side.GOSUSLUGI
-    return error_table.administrator_code(code) if is_rejection else ""
+    if not is_rejection:
+        return ""
+    return code if code in REMD_ADVICE else error_table.administrator_code(code)
 
 
 def is_shared_number(cause: str, kind: str) -> bool:

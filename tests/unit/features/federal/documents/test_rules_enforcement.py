@@ -11,11 +11,15 @@ from pathlib import Path
 import pytest
 from structlog.testing import capture_logs
 
+from medmost.dispatch import run
+from medmost.features.daily_work.tasks.causes import Party, advice_for
+from medmost.features.daily_work.tasks.schemas import ListTasks, ShowTask
 from medmost.features.federal.documents.dry_run import PlannedDocuments, planned_documents
 from medmost.features.federal.documents.rules import validator
 from medmost.store.channels import documents
 from medmost.store.controls import stages
 from medmost.store.records import pairs
+from support.console.server import app_of
 from support.documents.clinic import (
     DRAFTS,
     clinic,
@@ -121,6 +125,16 @@ async def test_changed_template_is_validated_and_retried(env, tmp_path) -> None:
     shutil.rmtree(tmp_path / "documents")
     await restart_service(env, tmp_path)
     assert await outcome(env) == (1, [])
+
+
+async def test_violation_is_a_task_for_the_administrator(env, tmp_path) -> None:
+    write_package(tmp_path / "rules/186")
+    add_results(env, "Анемия")
+    await deliver(env)
+    app = app_of(env, tmp_path)
+    (task,) = await run(app, ListTasks())
+    assert (task.parties, (await run(app, ShowTask(task.id))).recipients) == ([Party.SHIFT_LEAD], [])
+    assert ["documents check" in advice for advice in advice_for(task, "en")] == [True]
 
 
 async def test_signed_file_is_still_sent(env, tmp_path, register, validated) -> None:

@@ -14,7 +14,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from medmost.domain.errors import Fatal, Refused
-from medmost.domain.reasons import rejection_of
+from medmost.domain.reasons import VIOLATION_CODE, rejection_of
 from medmost.domain.record import Pair, Side
 from medmost.domain.states import DocumentState
 from medmost.domain.wait_reasons import WaitReason
@@ -30,7 +30,6 @@ from medmost.sync.pairs.context import Context
 from medmost.translation import Message, join
 from medmost.translation import gettext as _
 
-VIOLATION_CODE: Final = "MM-DOC-RULES"
 MAX_STATED_RULES: Final = 20
 """The number of rules in a rejection. `documents check` lists all of them."""
 REPEAT_SECONDS: Final = 3600.0

@@ -2,11 +2,22 @@
 
 from __future__ import annotations
 
-import pytest
+import re
+from html import unescape
 
+import pytest
+from msgspec.structs import replace
+from tools.ports import free_port
+
+from medmost.config.settings import ConsoleSettings
+from medmost.dispatch import run
 from medmost.domain.states import DocumentState
+from medmost.features.daily_work.tasks.schemas import ListTasks
+from medmost.features.federal.documents.signing_queue import retry_missing_data
 from medmost.store.channels import documents
 from medmost.store.records import pairs
+from support.console.server import CONFIG, app_of, serve_console
+from support.console.users import add_accounts
 from support.documents.clinic import (
     CHANNELS,
     DRAFTS,
@@ -101,6 +112,30 @@ async def test_former_doctors_result_is_rejected_with_that_reason(
         clinic.put(directory()[1], ROLE, report)
         await app.synchronize()
         assert (await rejections(app), len(await waiting(app))) == ([], 1)
+
+
+async def test_former_doctors_results_can_be_dismissed(tmp_path) -> None:
+    clinic = laboratory()
+    clinic.put(ENDED_ROLE, signed_report("Observation/o", id="second", issued="2026-09-02T14:30:00Z"))
+    async with clinic.synchronized(tmp_path, documents_in(tmp_path), channels=CHANNELS) as env:
+        await deliver(env)
+        await env.database.write(add_accounts)
+        port = free_port()
+        settings = ConsoleSettings(port=port, public_url=f"http://127.0.0.1:{port}", second_factor=())
+        app = app_of(env, tmp_path, replace(CONFIG, console=settings))
+        (task,) = await run(app, ListTasks())
+        assert (task.count, task.parties) == (2, ["operator"])
+        async with serve_console(env, app) as console, console.browser("operator") as client:
+            page = (await client.request("GET", f"/tasks/{task.id}?lang=en"))[1].decode()
+            assert "The doctor has left" in page
+            (action,) = re.findall(r'action="(/pairs/accept[^"]*)"', page)
+            seen = [("seen", digest) for digest in re.findall(r'name="seen" value="([^"]*)"', page)]
+            form = [("_csrf", client.csrf_token), ("all", "2"), *seen]
+            async with client.session.post(unescape(action), data=form) as response:
+                assert response.status == 200
+        await env.database.write(lambda tx: retry_missing_data(tx, env.context))
+        await restart(env, tmp_path)
+        assert await run(app, ListTasks()) == []
 
 
 async def test_signed_document_outlasts_its_doctors_employment(tmp_path) -> None:

@@ -11,6 +11,7 @@ from medmost.domain.consent import Suspension
 from medmost.domain.marks import RESULT
 from medmost.domain.reasons import (
     CLINIC_FILE,
+    FORMER_DOCTOR_CODE,
     REPLACED_CANCELLATION,
     RULES,
     UNLINKED_REQUEST,
@@ -505,6 +506,8 @@ FLAGGED: Final = {UNSEEN_NOTE: RESULT, REPLACED_CANCELLATION: REQUEST, UNNAMED_A
 """The causes that are flags of a pair, which a dismissal clears. The other causes are accepted instead."""
 DISMISSIBLE: Final = FLAGGED | {UNLINKED_REQUEST: REQUEST, CLINIC_FILE: REQUEST}
 """The causes that an operator dismisses without a reason, with their data types."""
+FORMER_DOCTOR: Final = f"{Side.GOSUSLUGI} {FORMER_DOCTOR_CODE}"
+"""The detail of the only rejection that can be dismissed. Its record is correct, but nobody can sign it."""
 CAUSE_LABELS: Final = Choices({name: cause.label for name, cause in CAUSES.items()})
 CAUSE_ADVICE: Final = Choices({name: cause.advice for name, cause in CAUSES.items()})
 LOSS_LABELS: Final = Choices(
@@ -559,6 +562,11 @@ PARTY_LABELS: Final = Choices(
 )
 GROUP_VISIT_ADVICE: Final = Label(
     "The record is correct, but medmost cannot show a group appointment. The clinic informs the participants."
+)
+FORMER_DOCTOR_TITLE: Final = Label("the doctor has left and cannot sign")
+FORMER_DOCTOR_ADVICE: Final = Label(
+    "These documents are not sent unless the clinic names another doctor in the record. If the doctor still "
+    "works there, have the clinic correct the position, and check the records again. Otherwise, dismiss them."
 )
 OTHER_ZONE_TITLE: Final = Label("visits or slots are in another time zone")
 OTHER_ZONE_ADVICE: Final = Label(
@@ -629,6 +637,8 @@ def advice_for(task: Task, lang: Lang) -> list[str]:
     """Return the advice for a task's causes."""
     if is_group_visit(task.detail):
         return [GROUP_VISIT_ADVICE.text(lang)]
+    if task.detail == FORMER_DOCTOR:
+        return [FORMER_DOCTOR_ADVICE.text(lang)]
     if is_other_zone(task.detail):
         return [OTHER_ZONE_ADVICE.text(lang)]
     if awaits_resource(task.cause, task.detail):

@@ -15,7 +15,14 @@ from medmost.features.citizens.citizen.schemas import (
 )
 from medmost.features.citizens.links.schemas import ConfirmLink
 from medmost.features.common.views import findings_context, record_names
-from medmost.features.daily_work.tasks.causes import CAUSE_LABELS, DISMISSIBLE, FINDING, LOSS_LABELS, Party
+from medmost.features.daily_work.tasks.causes import (
+    CAUSE_LABELS,
+    DISMISSIBLE,
+    FINDING,
+    FORMER_DOCTOR,
+    LOSS_LABELS,
+    Party,
+)
 from medmost.features.daily_work.tasks.letters import REPORT_CAUSES
 from medmost.features.daily_work.tasks.schemas import AcceptRecords, ListAccepted, TaskDetails
 from medmost.features.reconciliation.audit.schemas import ListFindings
@@ -103,6 +110,7 @@ EMPTY: Final[Context] = {
     "failed_deliveries": [],
     "rows": [],
     "items": [],
+    "dismissible": set(),
     "links": {},
     "reports": [],
     "fixes": [],
@@ -178,6 +186,9 @@ async def _task_records(
         "list_filters": {name: filters[name] for name in ("task", "clinic") if name in filters},
         "rows": [row for row in details.records if row.pair in others],
         "items": details.items,
+        "dismissible": {
+            item.pair for item in details.items if item.cause in DISMISSIBLE or task.detail == FORMER_DOCTOR
+        },
         "links": details.links,
         "reports": reports,
         "next_cursor": details.more,
@@ -204,11 +215,10 @@ async def _complete(request: WebRequest, ports: ConsolePorts, context: Context) 
 
 async def _effects(ports: ConsolePorts, context: Context) -> dict[tuple[str, int], Effect | None]:
     """Return the effects of the rows' buttons, by action and ID. `("accept", 0)` covers the whole task."""
-    noted = {item.pair for item in context["items"] if item.cause in DISMISSIBLE}
     operations: dict[tuple[str, int], WriteOperation[Any]] = {
         ("accept", row.pair): AcceptRecords([row.pair], "")
         for row in context["rows"]
-        if row.state == "foreign" or row.pair in noted
+        if row.state == "foreign" or row.pair in context["dismissible"]
     }
     filters = context["list_filters"]
     if operations and "task" in filters:

@@ -21,6 +21,7 @@ from medmost.features.daily_work.tasks.causes import (
     CAUSES,
     CRITICAL,
     FLAGGED,
+    FORMER_DOCTOR,
     MINOR,
     SERIOUS,
     SEVERITIES,
@@ -181,7 +182,7 @@ def _party(problem: Problem, is_widespread: bool) -> Party:
     reason = problem.detail.rpartition(" ")[2]
     if is_other_zone(problem.detail):
         return Party.SHIFT_LEAD
-    if is_group_visit(problem.detail):
+    if is_group_visit(problem.detail) or problem.detail == FORMER_DOCTOR:
         return Party.OPERATOR
     if awaits_resource(problem.cause, problem.detail) or administrator_rejection(
         problem.cause, problem.detail

@@ -17,7 +17,13 @@ from medmost.features.citizens.links.evidence import differing_attributes
 from medmost.features.common.clinic_names import clinic_names
 from medmost.features.common.service import append_journal_entry, resolve_kinds
 from medmost.features.daily_work.tasks import grouping, letters, snapshot, store, titles
-from medmost.features.daily_work.tasks.causes import DISMISSIBLE, FLAGGED, SENTENCE, can_work_on
+from medmost.features.daily_work.tasks.causes import (
+    DISMISSIBLE,
+    FLAGGED,
+    FORMER_DOCTOR,
+    SENTENCE,
+    can_work_on,
+)
 from medmost.features.daily_work.tasks.grouping import TaskFilter, TaskGroups
 from medmost.features.daily_work.tasks.schemas import (
     LETTER_WAIT_DAYS,
@@ -316,6 +322,7 @@ def _effect_on(tx: Transaction, app: App, items: Sequence[task_notes.ItemKey]) -
 
 def _acceptable(tx: Transaction, app: App, request: AcceptRecords) -> list[task_notes.ItemKey]:
     problems = [Problem("foreign", kind, "") for kind in app.context.mappings]
+    problems += [Problem("refused", kind, FORMER_DOCTOR) for kind in app.context.mappings]
     problems += [Problem(cause, kind, "") for cause, kind in DISMISSIBLE.items()]
     if not request.task:
         return list(store.keys(tx, Selection(problems, app.context.clock.now(), pairs=request.pairs)))
@@ -344,7 +351,7 @@ async def accept_records(app: App, request: AcceptRecords) -> int:
                 return 0
         elif request.task and len(items) != request.count:
             raise Fatal("MM-TASK-INPUT", _("the task's records have changed: review them and try again"))
-        if not reason and any(key[1] not in DISMISSIBLE for key in items):
+        if not reason and any(key[1] == "foreign" for key in items):
             raise Fatal("MM-TASK-INPUT", _("enter the reason why these records can stay as they are"))
         if not items:
             raise Fatal("MM-TASK-INPUT", _("select at least one record that can be accepted or dismissed"))

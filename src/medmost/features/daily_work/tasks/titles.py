@@ -12,6 +12,8 @@ from medmost.features.common.service import field_title, kind_title
 from medmost.features.daily_work.tasks.causes import (
     CAUSES,
     FINDING,
+    FORMER_DOCTOR,
+    FORMER_DOCTOR_TITLE,
     LOSS_LABELS,
     OTHER_ZONE_TITLE,
     PARTY_LABELS,
@@ -90,6 +92,8 @@ def _distinctions(app: App, key: Problem, others: Iterable[Problem], lang: Lang)
 def _problem_title(app: App, problem: Problem, lang: Lang) -> str:
     if problem.cause == "went_back" or awaits_resource(problem.cause, problem.detail):
         return _detail(app, problem, lang)
+    if problem.detail == FORMER_DOCTOR:
+        return FORMER_DOCTOR_TITLE.text(lang)
     if problem == OTHER_ZONE:
         return OTHER_ZONE_TITLE.text(lang)
     label = CAUSES[problem.cause].label.text(lang)

@@ -15,7 +15,7 @@ import msgspec
 from medmost import __version__
 from medmost.domain.errors import Fatal, Refused
 from medmost.domain.kinds import Kind
-from medmost.domain.reasons import RESTRICTING, reasons_of
+from medmost.domain.reasons import FORMER_DOCTOR_CODE, RESTRICTING, reasons_of
 from medmost.domain.record import Doc, Fields, Side
 from medmost.domain.values.moscow_time import MOSCOW
 from medmost.features.federal.documents.cda.coder import ClinicCodes, UncodedValue
@@ -65,9 +65,10 @@ _PREVIOUS_EDITIONS: Final = ("75", "110")
 """Older editions, which are used only if the newer ones are hidden from citizens or cannot be registered."""
 _VACCINATION_EDITION: Final = "170"
 _CHOOSE_ANOTHER_EDITION: Final = _("Choose another one in gosuslugi.remd.editions")
-_DOCTOR_HAS_LEFT: Final = _(
+_HAS_LEFT: Final = _(
     "the doctor has left the clinic and cannot sign; to send the document, name another doctor in the record"
 )
+_FORMER_DOCTOR: Final = DataProblem("", *_HAS_LEFT)
 
 SIGNER_ROLES_OID: Final = "1.2.643.5.1.13.13.99.2.368"
 """The OID of the dictionary of signer roles."""
@@ -336,7 +337,7 @@ class DraftBuilder:
             rendered.uses_assumed_values and edition.has_builtin_defaults and not self._defaults_confirmed
         )
         problems = (
-            (DataProblem("", *_DOCTOR_HAS_LEFT),)
+            (_FORMER_DOCTOR,)
             if not has_signature and doctor_has_left(doc)
             else _with_reason_for_post(rendered.problems, doc, record)
             or self._date_errors(tx, edition, rendered.body)
@@ -507,7 +508,7 @@ def _no_document_error(message: Message) -> Refused:
 
 def missing_data_error(lacks: Sequence[DataProblem]) -> Refused:
     """Return the error that lists a record's validation errors."""
-    code = "MM-DOC-FIELD"
+    code = FORMER_DOCTOR_CODE if _FORMER_DOCTOR in lacks else "MM-DOC-FIELD"
     problems = join("; ", lacks)
     return Refused(
         code,

@@ -23,6 +23,7 @@ _OWN_CODES: Final = frozenset(
         "dropped",
         "MM-CHANNEL-NONE",
         "MM-DOC-CANCEL",
+        "MM-DOC-DOCTOR",
         "MM-DOC-FIELD",
         "MM-DOC-FILE",
         "MM-DOC-NONE",

@@ -5,8 +5,9 @@ from __future__ import annotations
 from typing import Final
 
 from medmost.domain.corrections import keeps_wording
-from medmost.domain.record import Fields, Pair
-from medmost.domain.states import DocumentState
+from medmost.domain.record import Fields, Observation, Pair, Side
+from medmost.domain.states import DocumentState, Presence
+from medmost.mapping.doctor_marks import doctor_has_left
 from medmost.store.channels import documents
 from medmost.store.channels.documents import StoredDocument
 from medmost.store.records.pairs import PairRow
@@ -23,6 +24,14 @@ def record_doctor_change(work: WorkingSet, pair: Pair, previous: Fields | None) 
         return
     if _snils_in(pair.emias.current) not in ("", _snils_in(previous)):
         pair.doctor_changed_at = work.now
+
+
+def has_other_employment(pair: Pair, read: Observation) -> bool:
+    """Return whether the doctor of an undelivered document has left or returned, which no field shows."""
+    if read.side is not Side.EMIAS or read.doc is None or pair.emias.doc is None:
+        return False
+    is_undelivered = pair.rejection is not None or pair.gosuslugi.presence != Presence.HERE
+    return is_undelivered and doctor_has_left(read.doc) != doctor_has_left(pair.emias.doc)
 
 
 def compare_doctors(work: WorkingSet, row: PairRow) -> None:

@@ -14,6 +14,7 @@ from medmost.dispatch import run
 from medmost.domain.states import DocumentState
 from medmost.features.daily_work.tasks.schemas import ListTasks
 from medmost.features.federal.documents.signing_queue import retry_missing_data
+from medmost.mapping.doctor_marks import doctor_has_left
 from medmost.store.channels import documents
 from medmost.store.records import pairs
 from support.console.server import CONFIG, app_of, serve_console
@@ -31,6 +32,7 @@ from support.documents.clinic import (
 from support.documents.fhir_laboratory import NSI, laboratory, signed_report
 from support.documents.samples import codes_in
 from support.memory.fhir_clinic import CLINIC, CLINICS, coded, directory, ref
+from support.memory.fhir_upgrade import verify
 
 
 @pytest.mark.parametrize(
@@ -136,6 +138,25 @@ async def test_former_doctors_results_can_be_dismissed(tmp_path) -> None:
         await env.database.write(lambda tx: retry_missing_data(tx, env.context))
         await restart(env, tmp_path)
         assert await run(app, ListTasks()) == []
+
+
+@pytest.mark.parametrize("doctor", ["Practitioner/doctor", "PractitionerRole/role"])
+async def test_unchanged_result_follows_its_doctors_leave_and_return(tmp_path, doctor) -> None:
+    clinic = laboratory()
+    clinic.put(signed_report("Observation/o", resultsInterpreter=[ref(doctor)]))
+    async with clinic.synchronized(tmp_path, documents_in(tmp_path), channels=CHANNELS) as app:
+        for is_active in (False, True):
+            clinic.put(ROLE | {"active": is_active})
+            await verify(clinic, app, "result")
+            await restart(app, tmp_path)
+            assert len(await rejections(app)) == (not is_active)
+        await sign_all(app, tmp_path)
+        assert await app.database.read(documents.count) == {DocumentState.SIGNED: 1}
+
+
+@pytest.mark.parametrize("performer", ["Зверев", {"name": "Зверев"}, ["Зверев"], [{"actor": "Зверев"}]])
+def test_performer_of_another_api_is_no_former_doctor(performer) -> None:
+    assert not doctor_has_left({"performer": performer})
 
 
 async def test_signed_document_outlasts_its_doctors_employment(tmp_path) -> None:

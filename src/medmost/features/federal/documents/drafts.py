@@ -46,13 +46,13 @@ from medmost.features.federal.documents.edition_choice import (
     EditionCatalog,
 )
 from medmost.features.federal.documents.rules.validator import Validator
+from medmost.mapping.doctor_marks import doctor_has_left, has_several_posts
 from medmost.mapping.local_codes import report_codes, row_codes
 from medmost.store.channels import documents
 from medmost.store.records import pairs, patients
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context
-from medmost.systems.fhir.normalize.participants import doctor_has_left, has_several_posts
 from medmost.translation import Message, join
 from medmost.translation import gettext as _
 

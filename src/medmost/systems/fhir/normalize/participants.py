@@ -86,25 +86,6 @@ def _last_held(roles: list[Doc]) -> list[Doc]:
     return [role for role, end in zip(roles, ends, strict=True) if end == max(ends)]
 
 
-def has_several_posts(doc: Doc) -> bool:
-    """Return whether a normalized record names a doctor whose post is ambiguous."""
-    return _has_doctor_with(doc, _SEVERAL_POSTS)
-
-
-def doctor_has_left(doc: Doc) -> bool:
-    """Return whether a normalized record names a doctor who is inactive, or whose roles have all ended."""
-    return _has_doctor_with(doc, _HAS_LEFT)
-
-
-def _has_doctor_with(doc: Doc, name: str) -> bool:
-    actors = [element(performer, "actor") for performer in elements(doc, "performer")]
-    return any(
-        extension.get("url") == PRIVATE + name
-        for doctor in (*elements(doc, "resultsInterpreter"), *actors)
-        for extension in elements(doctor, "extension")
-    )
-
-
 def _posts_at(oid: str, roles: list[Doc], container: Doc, graph: Graph) -> set[str]:
     """Return the posts at a clinic, or else those at its parent organization or at its own branches."""
     employed = []

@@ -1,0 +1,32 @@
+"""The facts about a document's doctor that the FHIR connector adds to a record, and that no field shows."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from medmost.domain.record import Doc
+
+
+def has_several_posts(doc: Doc) -> bool:
+    """Return whether a normalized record names a doctor whose post is ambiguous."""
+    return _has_doctor_with(doc, "several-posts")
+
+
+def doctor_has_left(doc: Doc) -> bool:
+    """Return whether a normalized record names a doctor who is inactive, or whose roles have all ended."""
+    return _has_doctor_with(doc, "has-left")
+
+
+def _has_doctor_with(doc: Doc, name: str) -> bool:
+    actors = [performer.get("actor") for performer in _objects(doc, "performer")]
+    return any(
+        extension.get("url") == f"urn:medmost:{name}"
+        for doctor in (*_objects(doc, "resultsInterpreter"), *actors)
+        for extension in _objects(doctor, "extension")
+    )
+
+
+def _objects(parent: Any, name: str) -> list[Doc]:
+    """Return the objects in a list. Another API can have any value under the same name."""
+    value = parent.get(name) if isinstance(parent, dict) else None
+    return [item for item in value if isinstance(item, dict)] if isinstance(value, list) else []

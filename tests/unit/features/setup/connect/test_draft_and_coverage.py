@@ -222,3 +222,45 @@ def test_format_of_another_type_is_rejected_with_the_formats_that_fit(tmp_path: 
     (tmp_path / "result.yaml").write_text(json.dumps({"extends": "result", "fields": [field]}))
     reading = load_mappings(tmp_path)["result"].read(Side.EMIAS, {"taken": "2026-03-02 08:10:00"})
     assert reading.fields["taken_at"] == "2026-03-02T08:10:00+03:00"
+
+
+def test_laboratory_list_gets_the_fields_that_a_document_needs(tmp_path: Path) -> None:
+    result = {
+        "id": 1,
+        "status": "corrected",
+        "material": "Кровь венозная",
+        "doctor_position": "35",
+        "tests": [{"name": "Гемоглобин", "value": 131, "ref_min": 120, "ref_max": 150}],
+    }
+    draft(tmp_path, "lab_results.json", [result, result | {"status": "final"}, result | {"status": "draft"}])
+    mapping = validated(tmp_path)["result"]
+    constants = systems_in(tmp_path)[Side.EMIAS].for_kind("result").constants
+    fields = mapping.read(Side.EMIAS, result | {"medmost": constants}).fields
+    names = ("category", "status", "specimen", "doctor_post")
+    assert [fields[name] for name in names] == ["laboratory", "final", "Кровь венозная", "35"]
+    assert [(row["low"], row["high"]) for row in fields["observations"]] == [("120", "150")]
+    assert mapping.read(Side.EMIAS, result | {"status": "draft"}).fields["status"] == "preliminary"
+
+
+def test_category_of_other_results_is_marked_instead_of_assumed(tmp_path: Path) -> None:
+    overlay = draft(tmp_path, "api.json", swagger({"title": {}}, "/studies")).files[1].read_text()
+    assert "{name: category, emias: null}  # GUESS: not found, but important" in overlay
+
+
+def test_name_beside_a_surname_is_the_first_name(tmp_path: Path) -> None:
+    patient = {"id": 1, "surname": "Воробьёва", "name": "Алёна"}
+    draft(tmp_path, "patients.json", [patient])
+    assert validated(tmp_path)["policy"].read(Side.EMIAS, patient).fields["first_name"] == "Алёна"
+
+
+def test_schedule_of_a_booking_is_not_looked_up_by_its_doctor(tmp_path: Path) -> None:
+    lists = {
+        "schedules": [{"id": id_, "doctor_snils": "11223344595"} for id_ in (1, 2)],
+        "visits": [{"id": 1, "schedule_id": 2, "start": "2026-01-02T10:00:00Z"}],
+    }
+    for name, content in lists.items():
+        (tmp_path / f"{name}.json").write_text(json.dumps(content))
+    write_draft([tmp_path], tmp_path, "emias", "en")
+    visit = validated(tmp_path)["visit"].read(Side.EMIAS, lists["visits"][0])
+    doctor = systems_in(tmp_path)[Side.EMIAS].for_kind("visit").ids["doctor"]
+    assert (visit.fields["schedule_id"], doctor.id, doctor.match) == ("2", "schedule_id", ())

@@ -122,6 +122,9 @@ def _draft_kinds(api: Api) -> tuple[dict[str, Drafted], dict[str, Any], dict[str
         signs = {} if "status" in matches else status_signs(kind, resource)
         if signs:
             matches["status"] = "medmost.status"
+        is_laboratory = kind == "result" and vocabulary.named(vocabulary.LABORATORY, [resource.name])
+        constants = {"category": "LAB"} if is_laboratory and "category" not in matches else {}
+        matches |= {name: f"medmost.{name}" for name in constants}
         drafted[kind] = Drafted(resource, matches)
         lists = [path for path in matches.values() if rows_in(members.get(path, ()))]
         nested = [path.partition(".")[0] for path in matches.values() if path in members and "." in path]
@@ -133,6 +136,8 @@ def _draft_kinds(api: Api) -> tuple[dict[str, Drafted], dict[str, Any], dict[str
         if signs:
             keys["signs"] = Guess({"status": signs}, _("matched by name or format"))
             members["medmost.status"] = list(signs)
+        if constants:
+            keys["constants"] = Guess(constants, _("matched by name or format"))
         if depends := draft_depends(api, resource, lists, ids):
             keys["depends"] = Guess(depends, _("the collections whose changes also change this record"))
         can_search = "create" in keys and "find" not in keys and patient_id and "patient" in ids
@@ -164,6 +169,8 @@ def _matches(
     matches = {name: path for name, path in matches.items() if path not in sections}
     if rule.source is Side.EMIAS and rule.key[0].endswith("_id") and len(rule.key) == 1:
         matches.setdefault(rule.key[0], resource.id)
+    if "last_name" in matches and "name" in members and "name" not in matches.values():
+        matches.setdefault("first_name", "name")
     others = provided | (doctor_matches(resource) if rule.kind == "schedule" else {})
     for field in fields:
         if field.name in others and others[field.name] not in matches.values():

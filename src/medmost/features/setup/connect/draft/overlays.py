@@ -10,7 +10,7 @@ from medmost.features.rollout.mappings.members import Members, likely_members, p
 from medmost.features.rollout.mappings.propose_overlay import location_patch
 from medmost.features.setup.connect.draft.api_description import sampled_members
 from medmost.features.setup.connect.draft.marked_yaml import Guess
-from medmost.features.setup.connect.draft.vocabulary import CODES, KINDS, bookkeeping, named
+from medmost.features.setup.connect.draft.vocabulary import CODES, CORRECTED, KINDS, bookkeeping, named
 from medmost.mapping.compiler import lens_of
 from medmost.mapping.drift.classify import SchemaChange, formats_for, reads
 from medmost.mapping.language import FieldRule, KindRule, RowField
@@ -105,6 +105,8 @@ def _fields(
             yield Guess(
                 entry | {SIDE.value: {"at": field.emias.at}}, _("not found, but important: set its path")
             )
+        elif path is None and field.name == "category":  # it selects the type of the document
+            yield Guess(entry | {SIDE.value: None}, _("not found, but important: set its path"))
         elif path is None and isinstance(field, FieldRule) and field.withhold:
             yield Guess(
                 entry | {SIDE.value: None},
@@ -140,7 +142,7 @@ def _matched(field: RowField, path: str, values: list[Any]) -> Any:
     entry: dict[str, Any] = {"name": field.name, SIDE.value: location}
     # Only a well-known word for a code is copied from the input, so no personal value can be.
     words = sorted({value for value in unread if isinstance(value, str)})
-    codes = {
+    codes: dict[str, Any] = {
         code: {SIDE.value: word}
         for code, forms in field.codes.items()
         if (
@@ -152,6 +154,8 @@ def _matched(field: RowField, path: str, values: list[Any]) -> Any:
             )
         )
     }
+    if "final" in codes and (corrected := [word for word in words if named(CORRECTED, [word])]):
+        codes["final"] = {SIDE.value: {"writes": codes["final"][SIDE.value], "reads": corrected}}
     entry |= {"codes": codes} if codes else {}
     entry |= {"examples": []} if formats or codes else {}
     is_certain = plain_name(path) == plain_name(field.name) or path.startswith("medmost.")

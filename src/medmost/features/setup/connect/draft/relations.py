@@ -92,6 +92,8 @@ def draft_ids(
         elif name == "doctor":
             entry["shows"] = target.matches.get("doctor_snils", UNKNOWN)
             fields |= {"doctor_snils": "medmost.doctor"} | ({} if through else {"schedule_id": path})
+            if not through and "schedule" in path.casefold():
+                entry["match"] = []  # a booking has this ID, and the SNILS would match several schedules
         else:
             entry["shows"] = target.matches.get("oid", UNKNOWN)
             fields["clinic_oid" if kind == POLICY else "organization_oid"] = "medmost.clinic"

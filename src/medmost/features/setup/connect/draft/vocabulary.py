@@ -20,6 +20,8 @@ KINDS: Final = {
     "vaccination": "vaccinations? immuni[sz]ations? patientvaccine(s|records) shots",
     "request": "requests? applications?",
 }
+LABORATORY: Final = "lab.* analyses"
+"""The names of a list whose results all belong to the laboratory category."""
 SAVED_LISTS: Final = {kind: f"{'patient' if kind == 'policy' else kind}s.json" for kind in KINDS}
 """A file name that selects each kind."""
 _KEY: Final = re.compile(r"\([^/]*\)")
@@ -60,7 +62,10 @@ CODES: Final = {
     "closed": "inactive",
     "free": "available",
     "final": "ready completed?",
+    "preliminary": "draft",
 }
+CORRECTED: Final = "corrected amended"
+"""Other statuses of a final result."""
 
 
 def named(patterns: str, paths: Iterable[str], *, nested: bool = False) -> str | None:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import hashlib
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from contextlib import suppress
 from datetime import date, datetime
 from enum import Enum, auto
 from pathlib import Path
@@ -297,14 +296,8 @@ class DraftBuilder:
         ):
             edition = self._edition(tx, kind, record, created.date(), registered)
         if edition is None:
-            deciding = {
-                name for number in self.editions_of(kind) for name in dict(self.editions[number].when)
-            }
-            if empty := sorted(name for name in deciding if record.get(name) is None):
-                title = context.kind(kind).field_title(empty[0])
-                raise missing_data_error(
-                    [DataProblem(empty[0], *join(": ", (title, _("the value is missing"))))]
-                )
+            if missing := self._missing_for_edition(kind, record):
+                raise missing_data_error(missing)
             raise _no_document_error(_("no edition applies to it"))
         if self._signed_in_emias and edition.has_empty_template:
             raise _no_document_error(_("EMIAS creates the files of this edition"))
@@ -359,6 +352,15 @@ class DraftBuilder:
             inputs=b"" if has_unconfirmed_defaults else _digest_with_file(inputs, rendered.body),
         )
 
+    def _missing_for_edition(self, kind: str, record: Fields) -> tuple[DataProblem, ...]:
+        """Return the first empty field of those that select a record's edition."""
+        deciding = {name for edition in self._candidates(kind) for name in edition.when}
+        empty = sorted(name for name in deciding if record.get(name) is None)
+        title = self._context.kind(kind).field_title
+        return tuple(
+            DataProblem(name, *join(": ", (title(name), _("the value is missing")))) for name in empty[:1]
+        )
+
     def _digest_of_inputs(
         self,
         edition: Edition,
@@ -391,17 +393,36 @@ class DraftBuilder:
     def previews(self, tx: Transaction, ids: Iterable[int]) -> dict[int, Draft]:
         """Render the documents of these pairs without storing them.
 
-        Records that are restricted, are not final yet or have no edition are omitted.
+        Records that are restricted, are not final yet or belong to no edition are omitted.
         """
         drafts = {}
         for id_, row in self._context.load_pairs(tx, ids).items():
             if reasons_of(row.pair) & RESTRICTING:
                 continue
-            with suppress(Refused):
-                draft = self.build(tx, row, 1)
-                if draft.ready:
-                    drafts[id_] = draft
+            try:
+                draft: Draft | None = self.build(tx, row, 1)
+            except Refused:
+                draft = self._without_edition(row)
+            if draft is not None and draft.ready:
+                drafts[id_] = draft
         return drafts
+
+    def _without_edition(self, row: PairRow) -> Draft | None:
+        """Return an empty draft that names the missing value if no edition can be selected without it."""
+        record = row.pair.emias.current
+        if record is None or not (problems := self._missing_for_edition(row.pair.kind, record)):
+            return None
+        return Draft(
+            edition="",
+            number=DocumentNumber(str(row.pair.id)),
+            body=b"",
+            doctor="",
+            doctor_name="",
+            problems=problems,
+            ready=any(edition.is_ready(record) for edition in self._candidates(row.pair.kind)),
+            cancels=False,
+            clinic=str(record.get("organization_oid") or ""),
+        )
 
     async def violated_rules(self, draft: Draft) -> list[Message]:
         """Return the ministry's rules that a draft's file violates. Call this outside a transaction."""

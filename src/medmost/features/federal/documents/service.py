@@ -217,8 +217,9 @@ async def check_latest(app: App, kinds: Sequence[str], limit: int) -> DocumentCh
             for start in range(0, len(ids), BATCH_SIZE):
                 batch = ids[start : start + BATCH_SIZE]
                 for draft in (await app.database.read(partial(app.drafts.previews, ids=batch))).values():
-                    edition = app.drafts.editions[draft.edition]
-                    verdict = await validator.validate(edition, draft.body) if draft.body else Verdict()
+                    verdict = Verdict()
+                    if draft.body:
+                        verdict = await validator.validate(app.drafts.editions[draft.edition], draft.body)
                     passing += bool(verdict.package) and not verdict.violations
                     summary.add(kind, draft, [Message.of(violation) for violation in verdict.violations])
     response = summary.response()

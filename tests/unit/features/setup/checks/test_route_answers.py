@@ -119,6 +119,18 @@ async def test_incomplete_documents_and_doctors_without_an_account_are_counted(t
         assert (await check_sending(app))[-1].severity == "ok"
 
 
+async def test_final_result_without_a_category_is_counted_as_incomplete(tmp_path):
+    async with documents.clinic(tmp_path, remd=Register().at(tmp_path)) as env:
+        for status in ("final", "preliminary"):
+            env.emias.put(
+                "result", documents.record("result", document_id=status, status=status, category=None)
+            )
+        await documents.deliver(env)
+        results = (await check_sending(app_of(env, tmp_path, documents.CHANNELS)))[0]
+    assert results.severity == "warning"
+    assert "0 of the latest 1; missing data: 1; Category: the value is missing" in results.en
+
+
 async def test_unused_fhir_fields_are_no_warning_and_one_cause_is_one(monkeypatch):
     card = fhir.patient()  # without a SNILS
     clinic = fhir.FhirClinic(card, *fhir.directory(), fhir.slot(), fhir.report(), fhir.immunization())

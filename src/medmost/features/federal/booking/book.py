@@ -419,6 +419,12 @@ class BookingHandler:
             streaks.add_result(tx, routes.BOOKINGS, now, None)
         elif has_failed and Side.EMIAS not in incidents.unavailable_systems(tx):
             code = result.error.code if result is not None and result.error is not None else "MM-SYS-LOST"
+            if result is not None and isinstance(result.error, Refused):
+                log.warning(
+                    "the clinic's system rejected a booking request",
+                    code=result.error.said,
+                    field=result.error.field,
+                )
             if outcome is CallOutcome.LATE:
                 streaks.add_result(tx, routes.BOOKINGS, now, code)
             elif row is not None and row.patient_index is not None:

@@ -6,6 +6,7 @@ from types import SimpleNamespace
 from unittest.mock import AsyncMock
 
 import pytest
+from structlog.testing import capture_logs
 
 from medmost.domain import routes
 from medmost.features.daily_work.status.route_monitor import review_routes
@@ -64,6 +65,14 @@ async def test_rejections_and_failures_count_until_a_success(booked):
     env.emias.drop_requests(1)
     await hub.cancel(booking)
     assert await failures(env) == 1
+
+
+async def test_first_rejection_is_logged_with_its_code_and_field(booked):
+    env, hub, _, slots = booked
+    env.emias.reject_writes("visit", "SIM_UNKNOWN_REFERENCE", field="policyNumber")
+    with capture_logs() as logs:
+        await hub.book(slots[0])
+    assert ("SIM_UNKNOWN_REFERENCE", "policyNumber") in [(log.get("code"), log.get("field")) for log in logs]
 
 
 async def test_rejections_of_one_patient_count_once(booked):

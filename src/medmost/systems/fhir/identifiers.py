@@ -29,7 +29,7 @@ _ALIASES = {
     OMS: ("http://fhir.ru/ig/core/systems/oms", *N3_POLICIES),
     SNILS: ("http://fhir.ru/ig/core/systems/snils", "urn:oid:1.2.643.100.3", N3_SNILS),
     INN: ("http://fhir.ru/ig/core/systems/inn", "https://www.nalog.gov.ru/inn"),
-    OGRN: ("http://fhir.ru/ig/core/systems/ogrn",),
+    OGRN: ("http://fhir.ru/ig/core/systems/ogrn", "urn:oid:1.2.643.100.1"),
     CLINICS: ("urn:oid:1.2.643.5.1.13.13.11.1461",),
 }
 USES = {"official": 0, "usual": 1, "": 1, "temp": 2, "secondary": 3}

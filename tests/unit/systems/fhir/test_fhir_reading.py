@@ -402,6 +402,7 @@ async def test_directory_is_read_through_its_references() -> None:
     address = {"line": ["ул. Мира, 1"], "city": "Москва", "postalCode": "101000"}
     role = {"resourceType": "PractitionerRole", "id": "role", "practitioner": ref("Practitioner/doctor")}
     horizon = {"start": "2030-03-03T21:00:00Z", "end": "2030-04"}
+    organization["identifier"].append({"system": "urn:oid:1.2.643.100.1", "value": "1027700132195"})
     clinic = FhirClinic(
         organization | {"address": [{"use": "old", "text": "снесено"}, address]},
         *others,
@@ -417,7 +418,11 @@ async def test_directory_is_read_through_its_references() -> None:
         appointment(status="checked-in"),
     )
     expected = {
-        ("organization", "clinic"): {"address": "101000, Москва, ул. Мира, 1", "active": True},
+        ("organization", "clinic"): {
+            "address": "101000, Москва, ул. Мира, 1",
+            "active": True,
+            "ogrn": "1027700132195",
+        },
         ("schedule", "grid"): {
             "doctor_last_name": "Лекарев",
             "from_date": "2030-03-04",

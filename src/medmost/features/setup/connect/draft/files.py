@@ -122,8 +122,7 @@ def _draft_kinds(api: Api) -> tuple[dict[str, Drafted], dict[str, Any], dict[str
         signs = {} if "status" in matches else status_signs(kind, resource)
         if signs:
             matches["status"] = "medmost.status"
-        is_laboratory = kind == "result" and vocabulary.named(vocabulary.LABORATORY, [resource.name])
-        constants = {"category": "LAB"} if is_laboratory and "category" not in matches else {}
+        constants = _constants(kind, resource, matches)
         matches |= {name: f"medmost.{name}" for name in constants}
         drafted[kind] = Drafted(resource, matches)
         lists = [path for path in matches.values() if rows_in(members.get(path, ()))]
@@ -136,8 +135,7 @@ def _draft_kinds(api: Api) -> tuple[dict[str, Drafted], dict[str, Any], dict[str
         if signs:
             keys["signs"] = Guess({"status": signs}, _("matched by name or format"))
             members["medmost.status"] = list(signs)
-        if constants:
-            keys["constants"] = Guess(constants, _("matched by name or format"))
+        keys |= {"constants": Guess(constants, _("matched by name or format"))} if constants else {}
         if depends := draft_depends(api, resource, lists, ids):
             keys["depends"] = Guess(depends, _("the collections whose changes also change this record"))
         can_search = "create" in keys and "find" not in keys and patient_id and "patient" in ids
@@ -154,6 +152,12 @@ def _draft_kinds(api: Api) -> tuple[dict[str, Drafted], dict[str, Any], dict[str
                 [side.value for side in rule.creates if side is not Side.EMIAS], note
             )
     return drafted, kinds, overlays
+
+
+def _constants(kind: str, resource: Resource, matches: dict[str, str]) -> dict[str, str]:
+    """Return the values that the name of a list implies for its records."""
+    is_laboratory = kind == "result" and vocabulary.named(vocabulary.LABORATORY, [resource.name])
+    return {"category": "LAB"} if is_laboratory and "category" not in matches else {}
 
 
 def _matches(

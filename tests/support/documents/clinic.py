@@ -50,6 +50,7 @@ async def clinic(
     emias: HandsOverDocuments | None = None,
     editions: Mapping[str, Sequence[str]] = NEWEST,
     own_codes: OwnCodes | None = None,
+    overlay: Path | None = None,
 ) -> AsyncIterator[MemoryEnv]:
     """Create the environment, with dictionaries, an organization and Anna's linked policy.
 
@@ -60,7 +61,7 @@ async def clinic(
         emias: The source of signed documents, if medmost does not create them itself.
     """
     options: dict[str, Any] = {"channels": CHANNELS, "clock": clock or ManualClock(), "patient_keys": True}
-    async with memory_env(folder, systems=systems, **options) as env:
+    async with memory_env(folder, systems=systems, overlay=overlay, **options) as env:
         send_documents(env, folder, *command, remd=remd, emias=emias, editions=editions, own_codes=own_codes)
         if systems is not None:
             await env.database.write(deliveries.release_in_flight)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import hashlib
+import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from datetime import date, datetime
 from enum import Enum, auto
@@ -45,6 +46,7 @@ from medmost.features.federal.documents.edition_choice import (
     EditionCatalog,
 )
 from medmost.features.federal.documents.rules.validator import Validator
+from medmost.mapping import load_mappings
 from medmost.mapping.doctor_marks import doctor_has_left, has_several_posts
 from medmost.mapping.local_codes import report_codes, row_codes
 from medmost.store.channels import documents
@@ -52,6 +54,7 @@ from medmost.store.records import pairs, patients
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context
+from medmost.systems.fhir.normalize.patient import type_by_number
 from medmost.translation import Message, join
 from medmost.translation import gettext as _
 
@@ -72,6 +75,10 @@ _FORMER_DOCTOR: Final = DataProblem("", *_HAS_LEFT)
 SIGNER_ROLES_OID: Final = "1.2.643.5.1.13.13.99.2.368"
 """The OID of the dictionary of signer roles."""
 _DOCTOR_NAME_FIELDS: Final = ("doctor_last_name", "doctor_first_name", "doctor_patronymic")
+_FULL_NAME: Final = re.compile(
+    r"([А-ЯЁ-]{2,})\s+([А-ЯЁ-]{2,})(?<!ич)(?<!вна)(?<!чна)\s+([А-ЯЁ-]+(?:ич|вна|чна))", re.IGNORECASE
+)
+"""A last name, a first name and a patronymic. Only the patronymic's ending proves this order."""
 
 
 class Wording(Enum):
@@ -285,7 +292,7 @@ class DraftBuilder:
         if doc is None:
             raise _no_document_error(_("the patient is not linked, or the record was deleted"))
         reading = context.stored_form(row.pair, Side.EMIAS, context.mappings[kind].read(Side.EMIAS, doc))
-        record = reading.fields | (sent_fields or {})
+        record = _with_doctor_names(_empty_record(kind) | reading.fields | (sent_fields or {}))
         created = self._time(created_at)
         registered = documents.registered_edition(tx, row.pair.id) if version > 1 else None
         edition = self.editions.get(signed_edition or "")
@@ -446,7 +453,7 @@ class DraftBuilder:
         for index in _policy_numbers(tx, patient):
             for policy in context.load_pairs(tx, pairs.ids_of_patient(tx, index, ["policy"])).values():
                 if not policy.pair.closed and policy.pair.emias.current is not None:
-                    return PolicyHolder(str(policy.pair.id), policy.pair.emias.current)
+                    return PolicyHolder(str(policy.pair.id), _with_policy_type(policy.pair.emias.current))
         return PolicyHolder("", {})
 
     def _load_organization(self, tx: Transaction, record: Fields) -> Fields | None:
@@ -455,6 +462,28 @@ class DraftBuilder:
         return load_organization(tx, self._context, parent_oid(oid)) or load_organization(
             tx, self._context, oid
         )
+
+
+def _empty_record(kind: str) -> Fields:
+    """Return the built-in fields without values. Templates read them even if a mapping has removed them."""
+    builtin = load_mappings().get(kind)
+    return dict.fromkeys(field.name for field in builtin.rule.fields) if builtin else {}
+
+
+def _with_doctor_names(record: Fields) -> Fields:
+    """Split the doctor's full name if the clinic's system has no separate fields for its parts."""
+    match = _FULL_NAME.fullmatch(str(record.get("doctor_name") or "").strip())
+    if match is None or any(record.get(name) for name in _DOCTOR_NAME_FIELDS):
+        return record
+    return record | dict(zip(_DOCTOR_NAME_FIELDS, match.groups(), strict=True))
+
+
+def _with_policy_type(policy: Fields) -> Fields:
+    """Add the type that the number's format determines if the clinic's system has no field for it."""
+    if policy.get("policy_type"):
+        return policy
+    code = type_by_number(str(policy.get("policy_number") or ""))
+    return policy | {"policy_type": {"2": "temporary", "3": "single"}.get(code)}
 
 
 def _policy_numbers(tx: Transaction, patient: bytes) -> Iterator[bytes]:

@@ -140,7 +140,9 @@ def _stated_type(owner: Doc) -> str:
 
 
 def _in_standard_form(policy: Doc) -> Doc:
-    code = _stated_type(policy) or N3_POLICIES.get(string(policy, "system")) or _type_by_number(policy)
+    code = (
+        _stated_type(policy) or N3_POLICIES.get(string(policy, "system")) or type_by_number(value_of(policy))
+    )
     if code:
         concept = element(policy, "type")
         others = [coding for coding in elements(concept, "coding") if coding.get("system") != POLICY_TYPES]
@@ -155,9 +157,9 @@ def _in_standard_form(policy: Doc) -> Doc:
     return policy
 
 
-def _type_by_number(policy: Doc) -> str:
+def type_by_number(text: str) -> str:
     """Return the policy type if the number's format determines it. Old Moscow numbers start with 7700."""
-    number = normalize.policy_number(value_of(policy)) or ""
+    number = normalize.policy_number(text) or ""
     if len(number) == _TEMPORARY_LENGTH and number.isdigit():
         return "2"
     return "3" if normalize.enp_warning(number) is None and not number.startswith("7700") else ""

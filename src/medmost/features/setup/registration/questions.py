@@ -348,7 +348,7 @@ QUESTIONS: Final = (
         "emias.token_url", _("The token endpoint, unless it is /token under that address"), _exact_address
     ),
     _question("emias.client_id", _("client_id of the integration point"), _text),
-    _secret("emias.client_secret", _("client_secret of the integration point"), "emias.client-secret"),
+    _secret("emias.client_secret", _("Access token or client_secret"), "emias.client-secret"),
     _secret("emias.api_key", _("EMIAS' API key"), "emias.api-key"),
     _question(
         "emias.per_minute", _("Requests per minute that the operator of EMIAS allows"), _positive, convert=int

@@ -299,7 +299,8 @@ async def _check_sample(findings: FindingsBuilder, system: System, mapping: Kind
         kind=Message(kind.title_ru, kind.name), count=len(records)
     )
     if invalid:
-        severity = "problem" if invalid > MAX_INVALID_FRACTION * len(records) else "warning"
+        is_needed = kind.channel != "none" or kind.is_policy
+        severity = "problem" if is_needed and invalid > MAX_INVALID_FRACTION * len(records) else "warning"
         message = _("{kind_name}: {invalid} of {count} records are invalid ({kind_kind})").format(
             kind_name=Message(kind.title_ru, kind.name),
             invalid=invalid,

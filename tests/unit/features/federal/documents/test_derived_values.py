@@ -49,7 +49,9 @@ async def test_fields_that_a_mapping_removes_do_not_stop_a_document(tmp_path: Pa
         fields = [{"name": name, "emias": None} for name in names]
         (overlay / f"{kind}.yaml").write_text(json.dumps({"extends": kind, "sample": None, "fields": fields}))
     async with clinic(tmp_path, overlay=overlay) as env:
-        env.emias.put("policy", record("policy", policy_number=ENP, snils="18667042707", last_name="Владимова"))
+        env.emias.put(
+            "policy", record("policy", policy_number=ENP, snils="18667042707", last_name="Владимова")
+        )
         await env.synchronize()
         await env.link(ENP)
         doctor = {"doctor_name": "Петрова Анна Ивановна", **NO_PARTS}

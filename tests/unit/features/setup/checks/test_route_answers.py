@@ -9,6 +9,7 @@ from msgspec.structs import replace
 
 from medmost.auth import store as accounts
 from medmost.config.settings import AuditSettings
+from medmost.config.system_files import with_channels
 from medmost.domain.record import Side
 from medmost.features.federal.booking.posts import load_posts
 from medmost.features.federal.documents import wrong_units
@@ -129,6 +130,17 @@ async def test_final_result_without_a_category_is_counted_as_incomplete(tmp_path
         results = (await check_sending(app_of(env, tmp_path, documents.CHANNELS)))[0]
     assert results.severity == "warning"
     assert "0 of the latest 1; missing data: 1; Category: the value is missing" in results.en
+
+
+@pytest.mark.parametrize(("channel", "severity"), [("none", "warning"), ("remd", "problem")])
+async def test_invalid_records_that_are_never_sent_are_only_a_warning(channel, severity):
+    clinic = fhir.FhirClinic(
+        fhir.patient(identifier=[]), *fhir.directory(), fhir.immunization(occurrenceDateTime="2999-01-01")
+    )
+    mappings = with_channels(fhir.MAPPINGS, {"policy": "none", "vaccination": channel})
+    findings = (await check(mappings, {Side.EMIAS: clinic.system})).findings
+    samples = {finding.kind: finding.severity for finding in findings if finding.code == "MM-CHECK-SAMPLE"}
+    assert (samples["vaccination"], samples["policy"]) == (severity, "problem")
 
 
 async def test_unused_fhir_fields_are_no_warning_and_one_cause_is_one(monkeypatch):

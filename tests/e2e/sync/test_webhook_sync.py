@@ -147,6 +147,8 @@ async def test_booking_of_taken_slot_is_rejected(env: WebhookEnv) -> None:
     await systems.faults("emias", {"effect": "webhook-lost"})
     await systems.as_user("emias", "POST", "visits", hour.at_emias(first["policy_number"]))
     await systems.faults("emias")
+    await env.running.wait_until_idle()
+    before = await systems.last_effect("gosuslugi")
     booked = await systems.as_user("gosuslugi", "POST", "visits", hour.at_gosuslugi(second["policy_number"]))
 
     async def rejected() -> Body | None:
@@ -166,6 +168,12 @@ async def test_booking_of_taken_slot_is_rejected(env: WebhookEnv) -> None:
         if visit.get("startTime") == hour.slot["startTime"]
         and visit.get("scheduleId") == hour.schedule["scheduleId"]
     ] == [first["policy_number"]]
+
+    async def is_slot_updated() -> bool:
+        writes = await systems.effects("gosuslugi", after=before, client="medmost")
+        return any(write["collection"] == "slots" for write in writes)
+
+    await measure("the slot read again, and updated at Gosuslugi", is_slot_updated)
     status = await env.running.wait_until_idle()
     assert status["kinds"]["visit"]["refused"] == status["kinds"]["visit"]["behind"] == 0
 

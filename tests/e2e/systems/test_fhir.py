@@ -106,6 +106,8 @@ async def test_clinic_data_round_trips_through_third_party_server(
                     row["unit"] = None  # FHIR has no unit for a text value
             if kind == "vaccination":
                 simulator_fields["source_remarks"] = None  # only the FHIR mapping has this field
+            if kind == "schedule":
+                simulator_fields["speciality_codings"] = None  # likewise
             assert reading.fields == simulator_fields, (kind, ref)
 
 

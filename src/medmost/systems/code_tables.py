@@ -7,7 +7,7 @@ from pathlib import Path
 
 from medmost.domain.errors import Fatal
 from medmost.files.spreadsheets import TableError, plain_name, read_table
-from medmost.systems.soap.envelope import BUILTIN_TEMPLATES_DIR
+from medmost.systems.template_directory import BUILTIN_TEMPLATES_DIR
 from medmost.translation import gettext as _
 from medmost.translation import verbatim
 

@@ -28,6 +28,7 @@ from medmost.domain.limits import MAX_XML_DEPTH, MAX_XML_TAGS
 from medmost.domain.values.xml_text import xml_safe
 from medmost.systems.signing.signer import Signer
 from medmost.systems.soap.encoding import decode
+from medmost.systems.template_directory import BUILTIN_TEMPLATES_DIR
 
 Version = Literal["1.1", "1.2"]
 ENVELOPES: dict[Version, str] = {
@@ -40,7 +41,6 @@ CONTENT_TYPES: dict[Version, str] = {
 }
 _FAULT_STATUSES: Final[dict[Version, int]] = {"1.1": 500, "1.2": 400}
 ADDRESSING = "http://www.w3.org/2005/08/addressing"
-BUILTIN_TEMPLATES_DIR = Path(__file__).parents[1] / "templates"
 MESSAGE_LIFETIME = timedelta(minutes=10)
 """The validity period of a signed message."""
 _XOP_INCLUDE = "{http://www.w3.org/2004/08/xop/include}Include"

@@ -17,7 +17,7 @@ from medmost.domain.values.parse import plain_number
 from medmost.files.spreadsheets import SheetRow, Table, plain_name, read_table
 from medmost.mapping.crosswalk import load_crosswalks, parse_crosswalk, read_rows, table_error
 from medmost.systems.fhir.terminology import NSI, POSTS, SPECIALTIES
-from medmost.systems.soap.envelope import BUILTIN_TEMPLATES_DIR
+from medmost.systems.template_directory import BUILTIN_TEMPLATES_DIR
 from medmost.translation import Message
 from medmost.translation import gettext as _
 

@@ -13,7 +13,7 @@ from medmost.features.federal.documents.dictionaries.loader import DictionaryCac
 from medmost.sync.inbound.fhir_state import FhirState
 from medmost.systems.fhir.normalize import directory as normalizers
 from medmost.systems.fhir.terminology import POSTS, SPECIALTIES
-from medmost.systems.soap.envelope import BUILTIN_TEMPLATES_DIR
+from medmost.systems.template_directory import BUILTIN_TEMPLATES_DIR
 from support.fakes.fer_hub import booking_env
 from support.memory.fhir_clinic import (
     CLINIC,

@@ -10,7 +10,8 @@ from medmost.features.federal.booking import admission
 from medmost.features.federal.booking.codes import load_codes
 from medmost.metrics import Metrics
 from medmost.store.controls import stages
-from medmost.systems.soap.envelope import BUILTIN_TEMPLATES_DIR, IncomingCall
+from medmost.systems.soap.envelope import IncomingCall
+from medmost.systems.template_directory import BUILTIN_TEMPLATES_DIR
 from support.fakes.fer_hub import ANNA, BORIS, booking_env, connect_hub
 
 BUSY = "Сервис записи перегружен: попробуйте через несколько минут"

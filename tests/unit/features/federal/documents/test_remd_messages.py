@@ -20,7 +20,6 @@ from medmost.features.federal.documents.remd.error_table import load_error_actio
 from medmost.store.channels import documents
 from medmost.systems.signing.certificates import read_certificate
 from medmost.systems.soap.envelope import (
-    BUILTIN_TEMPLATES_DIR,
     CONTENT_TYPES,
     ENVELOPES,
     IncomingCall,
@@ -29,6 +28,7 @@ from medmost.systems.soap.envelope import (
     read_message,
 )
 from medmost.systems.soap.signatures import SignatureError, check_signature
+from medmost.systems.template_directory import BUILTIN_TEMPLATES_DIR
 from medmost.translation import verbatim
 from support.documents.clinic import clinic, deliver, record, sign_all
 from support.documents.samples import MAPPINGS, example

@@ -25,7 +25,7 @@ from typing import Final, Literal, NamedTuple
 
 import msgspec
 
-from medmost.systems.soap.envelope import BUILTIN_TEMPLATES_DIR
+from medmost.systems.template_directory import BUILTIN_TEMPLATES_DIR
 from medmost.translation import gettext as _
 
 ERRORS: Final = "remd-errors.csv"

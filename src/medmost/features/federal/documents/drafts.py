@@ -347,7 +347,7 @@ class DraftBuilder:
             edition=edition.number,
             number=number,
             body=b"" if problems else rendered.body,
-            doctor=str(record.get("doctor_snils") or ""),
+            doctor=re.sub(r"\D", "", str(record.get("doctor_snils") or "")),
             doctor_name=doctor,
             problems=problems,
             ready=edition.is_ready(record),

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import json
+from functools import partial
 from pathlib import Path
 
 import pytest
 
 from medmost.features.federal.documents.drafts import _with_policy_type
+from medmost.store.channels import documents
 from support.documents.clinic import clinic, deliver, record, sign_all, waiting
 from support.fakes.remd import Register
 
@@ -30,6 +32,14 @@ async def test_only_a_name_that_ends_with_a_patronymic_is_split(tmp_path: Path) 
         assert "<given>Анна</given>" in file
         await sign_all(env, tmp_path)
         assert (len(register.cards), await waiting(env)) == (1, [])
+
+
+async def test_doctor_is_found_by_a_snils_with_separators(tmp_path: Path) -> None:
+    async with clinic(tmp_path) as env:
+        env.emias.put("result", record("result", doctor_snils="087-654-303 00"))
+        await deliver(env)
+        count = partial(documents.count_to_sign, cipher=env.context.cipher, snils="08765430300")
+        assert await env.database.read(count) == 1
 
 
 async def test_separate_fields_take_precedence(tmp_path: Path) -> None:

@@ -197,7 +197,7 @@ async def test_access_prompts_for_missing_values(tmp_path: Path) -> None:
         "Адрес Госуслуг": "http://127.0.0.1:8801",
         "Мнемоника": "OUR_MIS",
         "Адрес веб-консоли": "https://medmost.example.ru",
-        "client_secret": "tajemstvi-0001",
+        "Токен доступа или client_secret": "tajemstvi-0001",
         "again": ORGANIZATION["ogrn"],
     }
     output, code = await run_in_terminal(tmp_path, replies)

@@ -221,6 +221,9 @@ ADVICE_LABELS: Final = Choices(
             "not connected."
         ),
         "denied": Label("Waiting does not help. Check the key, secret and certificate with medmost check."),
+        "lost_webhooks": Label(
+            "Every change waits for a poll. Check console.public_url, the proxy and the webhook secret."
+        ),
         "outage": Label("Changes are queued and will be sent when the system responds."),
         "paused": Label("An operator paused sending. Changes are queued."),
         "proposed": Label("Another user must approve it."),

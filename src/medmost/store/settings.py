@@ -28,6 +28,16 @@ def set_setting(tx: Transaction, name: str, value: str) -> None:
     put(tx, "setting", "name", name=name, value=value)
 
 
+def lock(tx: Transaction, name: str) -> str:
+    """Lock a setting until the transaction ends, and return its value. A missing one is created empty."""
+    query = (
+        "INSERT INTO setting (name, value) VALUES (?, '') "
+        "ON CONFLICT (name) DO UPDATE SET value = setting.value RETURNING value"
+    )
+    ((value,),) = tx.execute(query, (name,)).fetchall()
+    return str(value)
+
+
 def defer_paused_systems(tx: Transaction) -> Deferred[set[str]]:
     """Submit a query for the systems to which an operator has paused sending."""
     rows = tx.execute("SELECT name FROM setting WHERE name LIKE 'paused.%'")

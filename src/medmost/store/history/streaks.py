@@ -15,10 +15,6 @@ from medmost.store.transaction import Deferred, Transaction
 
 Change = Callable[[Streak], Streak]
 _DECODER: Final = msgspec.json.Decoder(Streak)
-_LOCK: Final = (
-    "INSERT INTO setting (name, value) VALUES (?, '') "
-    "ON CONFLICT (name) DO UPDATE SET value = setting.value RETURNING value"
-)
 
 
 def defer_load(tx: Transaction) -> Deferred[dict[Route, Streak]]:
@@ -42,8 +38,7 @@ def update(tx: Transaction, seen: Streak, change: Change) -> None:
     """Apply a change to the current streak. Nothing is locked or written unless it would alter `seen`."""
     if change(seen) == seen:
         return
-    ((value,),) = tx.execute(_LOCK, (_name(seen.route),)).fetchall()
-    save(tx, change(_decode(seen.route, value)))
+    save(tx, change(_decode(seen.route, settings.lock(tx, _name(seen.route)))))
 
 
 def save(tx: Transaction, streak: Streak) -> None:

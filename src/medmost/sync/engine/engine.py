@@ -42,6 +42,7 @@ from medmost.sync.engine.roles import ALL
 from medmost.sync.engine.schedule import Freshness, PollInterval, PollSchedule
 from medmost.sync.engine.waiting_bookings import check_waiting_bookings
 from medmost.sync.inbound.poll import Poller, PollResult, ProgressCallback
+from medmost.sync.inbound.unannounced import UnannouncedChanges
 from medmost.sync.outbound.broker_consumer import BrokerFeed
 from medmost.sync.outbound.broker_relay import Relay
 from medmost.sync.outbound.deliver import Deliverer
@@ -80,6 +81,7 @@ class Engine:
         in_flight: int = 64,
         connections: Mapping[Side, int] | None = None,
         subscribe: Subscribe | None = None,
+        subscribed_kinds: Mapping[Side, Collection[str]] | None = None,
         on_results: Callable[[list[Outcome]], None] = lambda _: None,
         on_poll: Callable[[Side, str, PollResult, float], None] = lambda *_: None,
         environment_guard: EnvironmentGuard | None = None,
@@ -111,6 +113,7 @@ class Engine:
         }
         self.relay = None if queue is None else Relay(context, database, queue, wakeup)
         self.on_poll = on_poll
+        self._unannounced = UnannouncedChanges(context, database, subscribed_kinds or {})
         self.schedule = PollSchedule(context, poll_interval)
         self.next_poll = self.schedule.next_poll
         self.freshness = Freshness(context, database, poll_interval, stale_grace_seconds)
@@ -388,10 +391,11 @@ class Engine:
             self.schedule.record_progress(side, kind)
         if result.lease_lost:
             self.schedule.after_lost_lease(side, kind)
-            return
-        self.schedule.reschedule(
-            side, kind, result.error, overloaded, reachable=self.reachable[side], cycle_seconds=seconds
-        )
+        else:
+            self.schedule.reschedule(
+                side, kind, result.error, overloaded, reachable=self.reachable[side], cycle_seconds=seconds
+            )
+        await self._unannounced.after_poll(side, kind, result, started_at)
 
     def poll_now(self, side: Side, kinds: list[str] | None = None) -> None:
         self.schedule.make_due(side, kinds)

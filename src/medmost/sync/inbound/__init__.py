@@ -34,6 +34,7 @@ Read `poll`, `webhooks` and `ingest` first. `medmost.sync.matching` finds the pa
 - `new_records` is the fast path for previously unknown records.
 - `ranges` and `linked_patients` serve lists that are read in parts or per patient.
 - `quick_read` reads the last seconds of a list between two polling cycles.
+- `unannounced` counts the changes that polls find while no webhook arrives.
 - `fhir_state` gives the FHIR connector the stored state that it needs to read records.
 - `repair` reconciles the differences that an audit found.
 """

@@ -24,6 +24,7 @@ from medmost.domain.read_purposes import WEBHOOK
 from medmost.domain.record import Observation
 from medmost.queue.embedded import Wakeup
 from medmost.store.database import Database
+from medmost.store.history import lost_webhooks
 from medmost.store.records import inbox
 from medmost.store.records import refs as record_refs
 from medmost.store.transaction import Transaction
@@ -225,6 +226,8 @@ class Receiver:
             if observation is not None
         ]
         ingested = ingest_mapped(tx, self.context, page, purpose=WEBHOOK) if page else IngestResult(0)
+        if kinds := {webhook.kind for webhook in webhooks if webhook.id in new_ids}:
+            lost_webhooks.record_webhooks(tx, side, kinds, self.context.clock.now())
         return [
             ("accepted" if webhook.id in new_ids else "duplicate") if webhook else None for webhook in ready
         ], ingested

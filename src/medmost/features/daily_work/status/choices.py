@@ -26,6 +26,7 @@ PROBLEM_LABELS: Final = Choices(
         "consent": Label("consents do not cover every recipient and data type"),
         **{name: cause.label for name, cause in CAUSES.items()},
         "denied": Label("access denied"),
+        "lost_webhooks": Label("webhooks do not arrive"),
         "outage": Label("unreachable"),
         "paused": Label("paused"),
         "proposed": Label("awaiting approval"),

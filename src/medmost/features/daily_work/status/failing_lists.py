@@ -1,4 +1,4 @@
-"""Overview items for the lists that cannot be read although their system responds."""
+"""Overview items for the changes that do not arrive although their system responds."""
 
 from __future__ import annotations
 
@@ -8,9 +8,17 @@ from medmost.domain.rollout.stages import Stage
 from medmost.i18n.names import iso
 from medmost.operations.base import Attention
 from medmost.store.controls import stages
-from medmost.store.history import incidents
+from medmost.store.history import incidents, lost_webhooks
 from medmost.store.records import cursors
 from medmost.store.transaction import Transaction
+
+
+def lost_webhook_items(tx: Transaction, now: float) -> list[Attention]:
+    """Return an item for each system in which polls keep finding changes that no webhook has announced."""
+    return [
+        {"what": "lost_webhooks", "code": "MM-CHECK-WEBHOOKS", "system": system, "since": iso(since)}
+        for system, since in lost_webhooks.lost_since(tx, now).items()
+    ]
 
 
 def failing_list_items(tx: Transaction, kinds: Collection[str]) -> list[Attention]:

@@ -29,6 +29,7 @@ SEVERITY: Final = {
     "registry": CRITICAL,
     "unreadable_list": SERIOUS,
     "stale": SERIOUS,
+    "lost_webhooks": SERIOUS,
     "certificate": SERIOUS,
     "paused": CRITICAL,
     "consent": SERIOUS,
@@ -45,6 +46,7 @@ PAGES: Final = {
     "registry": "/documents?state=signed",
     "unreadable_list": "/systems",
     "stale": "/schedule",
+    "lost_webhooks": "/schedule",
     "paused": "/stages",
     "consent": "/links",
 }

@@ -33,12 +33,12 @@ from medmost.features.setup.checks.schemas import CheckedSystems, CheckFinding, 
 from medmost.features.setup.checks.sendable import check_sending
 from medmost.features.setup.checks.sign_in import check_sign_in
 from medmost.features.setup.checks.standbys import check_standbys
-from medmost.i18n.names import kind_label
+from medmost.i18n.names import kind_label, system_label
 from medmost.i18n.routes import describe_stall, route_advice
 from medmost.mapping.restrictions import ASSIGNING_DICTIONARIES
 from medmost.operations.progress import Progress
 from medmost.store.controls import drift, mapping_versions
-from medmost.store.history import streaks
+from medmost.store.history import lost_webhooks, streaks
 from medmost.store.transaction import Transaction
 from medmost.systems.adapter.definition.capabilities import limits_of
 from medmost.systems.adapter.definition.language import SystemFile
@@ -81,6 +81,7 @@ async def _check_systems(app: App, progress: Progress) -> CheckedSystems:
     report.findings += check_client_certificates(app.config)
     report.findings += await check_sign_in(app)
     report.findings += await app.database.read(_stalled_routes)
+    report.findings += await app.database.read(partial(_lost_webhooks, now=app.context.clock.now()))
     report.findings += await check_broker(app.config)
     progress("check", 2, CHECK_STEPS)
     report.findings += await app.database.read(partial(_mapping_findings, app=app))
@@ -125,6 +126,21 @@ def _stalled_routes(tx: Transaction) -> list[CheckFinding]:
             message = verbatim("{title} ({code})").format(title=title, code=code)
             findings.append(general_finding("MM-CHECK-ROUTE", message, "warning", route_advice(name, code)))
     return findings
+
+
+def _lost_webhooks(tx: Transaction, now: float) -> list[CheckFinding]:
+    message = _("{system}: polls keep finding changes that no webhook announced, so changes arrive late")
+    return [
+        CheckFinding.create(
+            code="MM-CHECK-WEBHOOKS",
+            severity="warning",
+            system=system,
+            kind="",
+            message=message.format(system=system_label(system)),
+            todo=_("check console.public_url, the proxy and the webhook secret"),
+        )
+        for system in lost_webhooks.lost_since(tx, now)
+    ]
 
 
 def _inapplicable_codes(system: SystemFile) -> Iterator[str]:

@@ -11,7 +11,8 @@ The modules are best read in this order:
 4. `local_visits` presents those visits to the rest of medmost as Gosuslugi records, and `channel` reports
    their status changes to the hub.
 
-`proxied_calls` records bookings made by the existing service, and `runner` connects the components.
+`admission` and `connections` shed excess load. `proxied_calls` records bookings made by the existing service,
+and `runner` connects the components.
 
 - Commands: none.
 - Pages: none of its own. The hub calls a SOAP endpoint, and `service` provides daily statistics.

@@ -3,6 +3,8 @@
 The process is overloaded while several of the hub's requests wait too long for the database. That signal
 alone comes too late, because citizens book long after their first request. So after an overload, sessions
 are also admitted no faster than their requests were seen to be served.
+
+The same applies while the connections to EMIAS are full of bookings that complete.
 """
 
 from __future__ import annotations
@@ -16,6 +18,7 @@ from dataclasses import dataclass
 from statistics import fmean
 from typing import Final, TypeVar
 
+from medmost.features.federal.booking.connections import Connections
 from medmost.systems.soap.envelope import IncomingCall
 
 T = TypeVar("T")
@@ -38,6 +41,8 @@ MAX_CONTENTION: Final = 2.0
 """A request is assumed to take at most this many times as long in a full queue as the recent ones took."""
 ADMITTED_SHARE: Final = 0.85
 """The share of the measured capacity that is admitted right after an overload."""
+CONNECTIONS_SHARE: Final = 0.9
+"""The share of the capacity of full connections that is admitted, so that few bookings find none free."""
 SHARE_GROWTH_PER_SECOND: Final = 0.002
 BURST_SECONDS: Final = 2.0
 COUNT_DECAY_SECONDS: Final = 300.0
@@ -124,7 +129,8 @@ class _Queue:
 class Admission:
     """Queues for the hub's requests, and a token bucket for sessions that follows their capacity."""
 
-    def __init__(self) -> None:
+    def __init__(self, connections: int) -> None:
+        self.connections = Connections(connections)
         self._queries = _Queue(MAX_RUNNING_QUERIES)
         self._calls = _Queue(MAX_STARTING_CALLS)
         self.reads = _Waits()
@@ -146,7 +152,10 @@ class Admission:
         if self.reads.count_slow(now) + self.writes.count_slow(now) >= MIN_SLOW_REQUESTS:
             self._overloaded_at = now
             return False
-        if (rate := self._sessions_per_second(now)) is not None:
+        rate = min(self._database_limit(now), self._connections_limit())
+        if rate == math.inf:
+            self._tokens = MAX_STARTING_CALLS
+        else:
             self._tokens = min(self._tokens + elapsed * rate, max(MAX_STARTING_CALLS, BURST_SECONDS * rate))
             if self._tokens < 1:
                 return False
@@ -166,15 +175,20 @@ class Admission:
         with self.writes.of(call):
             return await self._calls.run(start, is_served)
 
-    def _sessions_per_second(self, now: float) -> float | None:
-        """Return the limit for new sessions, or None if no overload has shown what the process can serve."""
+    def _connections_limit(self) -> float:
+        """Return the sessions per second that the connections allow. It is infinite unless they are full."""
+        seconds = self._calls.arrivals * self.connections.seconds_per_booking()
+        return CONNECTIONS_SHARE * max(1.0, self._sessions) / seconds if seconds else math.inf
+
+    def _database_limit(self, now: float) -> float:
+        """Return the sessions per second that the database allows. It is infinite before an overload."""
         if self._overloaded_at is None:
-            return None
+            return math.inf
         elapsed = now - self._overloaded_at
         queues = self._queries, self._calls
         seconds = max(queue.seconds_for_arrivals(elapsed > RECOVERY_SECONDS) for queue in queues)
         share = ADMITTED_SHARE + SHARE_GROWTH_PER_SECOND * elapsed
-        return share * max(1.0, self._sessions) / seconds if seconds else None
+        return share * max(1.0, self._sessions) / seconds if seconds else math.inf
 
 
 def _now() -> float:

@@ -24,6 +24,7 @@ from medmost.domain.record import POLICY, Fields, Side
 from medmost.domain.states import Presence, SendResult
 from medmost.features.federal.booking.admission import Admission
 from medmost.features.federal.booking.citizen_visits import VISIT, CitizenVisits
+from medmost.features.federal.booking.connections import Turn
 from medmost.features.federal.booking.directory import Directory
 from medmost.mapping.drift.lost_values import mapped_paths
 from medmost.queue.embedded import Wakeup
@@ -61,7 +62,9 @@ BY_PATIENT: Final = "Отменена пациентом"
 SLOT_FIELDS: Final = ("schedule_id", "starts_at")
 SOURCE_KINDS: Final = (POLICY, "organization", "schedule", "slot")
 """The kinds from which a visit is built. Their records must all be read with the current mappings."""
-ReplyCode = Literal["done", "slot_taken", "time_passed", "refused", "not_cancelled", "later", "not_found"]
+ReplyCode = Literal[
+    "done", "slot_taken", "time_passed", "refused", "not_cancelled", "later", "busy", "not_found"
+]
 
 
 class BookingReply(msgspec.Struct, frozen=True):
@@ -87,6 +90,9 @@ class _Call(msgspec.Struct, frozen=True, kw_only=True):
     request: OutboundRequest | None = None
 
 
+_Start = Callable[[Transaction, Turn], _Call | BookingReply]
+
+
 class BookingHandler:
     """The handler for the hub's booking and cancellation requests.
 
@@ -94,6 +100,7 @@ class BookingHandler:
 
     Args:
         deliverer: The deliverer for EMIAS.
+        connections: The number of concurrent requests that this process may send to EMIAS.
         basis: The legal basis for transferring a visit that the patient requested, for the journal.
     """
 
@@ -105,6 +112,7 @@ class BookingHandler:
         deliverer: Deliverer,
         wakeup: Wakeup,
         *,
+        connections: int = 32,
         basis: str = "",
     ) -> None:
         self._context = context
@@ -113,19 +121,28 @@ class BookingHandler:
         self._deliverer = deliverer
         self._wakeup = wakeup
         self._basis = basis
-        self.admission = Admission()
+        self.admission = Admission(connections)
+        self._connections = self.admission.connections
         self._visits = CitizenVisits(context)
         self._tasks: set[asyncio.Task[None]] = set()
         self._outcomes: dict[int, asyncio.Future[CallOutcome | None]] = {}  # None if storing failed
 
     # ------------------------------------------------------------ public interface
-    async def book(self, policy: int, schedule: str, at: int, hub: IncomingCall) -> BookingReply:
+    async def book(self, policy: int, schedule: Fields, at: int, hub: IncomingCall) -> BookingReply:
         """Book a slot for a policy holder (`policy` is the pair ID). The operation is idempotent."""
-        return await self._handle(hub, lambda tx: self._start_booking(tx, hub, policy, schedule, at))
+        clinic = str(schedule["organization_oid"])
+        name = str(schedule["schedule_id"])
+        reply = await self._handle(
+            hub,
+            clinic,
+            lambda tx, turn: self._start_booking(tx, hub, policy, name, at, may_send=turn.is_granted),
+        )
+        is_outage = reply.code == "busy" and not self._connections.is_responding(clinic)
+        return BookingReply("later") if is_outage else reply
 
     async def cancel(self, booking: str, hub: IncomingCall, reason: str = BY_PATIENT) -> BookingReply:
         """Cancel a visit by its booking ID. `reason` is written to EMIAS."""
-        return await self._handle(hub, lambda tx: self._start_cancellation(tx, hub, booking, reason))
+        return await self._handle(hub, None, lambda tx, _: self._start_cancellation(tx, hub, booking, reason))
 
     async def sweep(self, *, only_process: bool = False) -> int:
         """Mark calls as lost if their process died before responding to the hub, and return their number.
@@ -152,14 +169,15 @@ class BookingHandler:
             await asyncio.wait(self._tasks)
 
     # ------------------------------------------------------------ starting a call
-    def _is_too_late(self, hub: IncomingCall) -> bool:
-        """Return whether a call can no longer be completed before its deadline.
+    def _last_start(self, hub: IncomingCall, turn: Turn, waited_seconds: float) -> float:
+        """Return the time after which a call can no longer be completed before its deadline.
 
-        If a call waited half of its time for a busy database, storing its outcome would take as long again.
+        The wait for a connection and the clinic's response take a part of the time. If a call waits half of
+        the rest for a busy database, storing its outcome would take as long again.
         """
-        if hub.past(1 / 2) and not hub.gone.is_set():
-            log.warning("booking request rejected because the database is too busy")
-        return hub.gone.is_set() or hub.past(1 / 2)
+        seconds = hub.until - hub.since - waited_seconds
+        clinic_seconds = min(seconds / 2, self._connections.expected_seconds(turn.clinic))
+        return hub.since + waited_seconds + (seconds - clinic_seconds) / 2
 
     def _is_suspended(self, tx: Transaction) -> bool:
         """Return whether writes to EMIAS are suspended, so that the call can fail immediately."""
@@ -172,10 +190,16 @@ class BookingHandler:
         return visibility_of(WorkingSet(tx, self._context), visit, requested=True).may_answer_requests
 
     def _start_booking(
-        self, tx: Transaction, hub: IncomingCall, policy: int, schedule: str, at: int
+        self,
+        tx: Transaction,
+        hub: IncomingCall,
+        policy: int,
+        schedule: str,
+        at: int,
+        *,
+        may_send: bool = True,
     ) -> _Call | BookingReply:
-        if self._is_too_late(hub) or self._is_suspended(tx):
-            return BookingReply("later")
+        """Start a booking. Unless `may_send` is set, only find an existing one or a reason to reject it."""
         policy_row = self._context.load_pairs(tx, [policy]).get(policy)
         schedule_fields = self._directory.schedule(tx, schedule)
         person = identifying_fields(policy_row.pair) if policy_row is not None else None
@@ -194,6 +218,8 @@ class BookingHandler:
             return BookingReply("time_passed")
         if slot is None:
             return BookingReply("slot_taken")
+        if not may_send:
+            return BookingReply("busy")
         ref = str(uuid4())
         self._visits.show(tx, ref, fields)
         pair = refs.pair_id_for(tx, VISIT, Side.GOSUSLUGI.value, ref)
@@ -202,8 +228,6 @@ class BookingHandler:
     def _start_cancellation(
         self, tx: Transaction, hub: IncomingCall, booking: str, reason: str
     ) -> _Call | BookingReply:
-        if self._is_too_late(hub) or self._is_suspended(tx):
-            return BookingReply("later")
         pair = refs.pair_id_for(tx, VISIT, Side.GOSUSLUGI.value, booking)
         row = self._context.load_pairs(tx, [pair]).get(pair) if pair is not None else None
         if row is None or row.pair.gosuslugi.current is None:
@@ -277,20 +301,16 @@ class BookingHandler:
         return None
 
     # ------------------------------------------------------------ completing a call
-    async def _handle(
-        self, hub: IncomingCall, start: Callable[[Transaction], _Call | BookingReply]
-    ) -> BookingReply:
+    async def _handle(self, hub: IncomingCall, clinic: str | None, start: _Start) -> BookingReply:
         """Start or join a call and wait for its outcome, regardless of which process executes it."""
         if self._context.in_maintenance(Side.EMIAS):
             return BookingReply("later")
-        call = await self.admission.start_call(
-            hub, lambda: self._database.write(start), lambda result: result != BookingReply("later")
-        )
+        call, turn = await self._start_in_turn(hub, clinic, start)
         if isinstance(call, BookingReply):
             return call
         if call.is_owner:
             self._outcomes[call.id] = asyncio.get_running_loop().create_future()
-            task = asyncio.create_task(self._execute(call, hub.until))
+            task = asyncio.create_task(self._execute(call, turn, hub.until))
             self._tasks.add(task)
             task.add_done_callback(self._tasks.discard)
         outcome = await self._wait_for_outcome(call, hub.gone)
@@ -304,6 +324,34 @@ class BookingHandler:
         if outcome is CallOutcome.REFUSED:
             return BookingReply("refused" if call.action == "book" else "not_cancelled")
         return BookingReply("later")
+
+    async def _start_in_turn(
+        self, hub: IncomingCall, clinic: str | None, start: _Start
+    ) -> tuple[_Call | BookingReply, Turn]:
+        """Wait for a connection, and then for the database. Only a call with a request retains the former."""
+        queued_at = time.monotonic()
+        turn = await self._connections.take(clinic, (1 - COMMIT_TIME_FRACTION) * (hub.until - queued_at))
+        last_start = self._last_start(hub, turn, time.monotonic() - queued_at)
+
+        def start_in_time(tx: Transaction) -> _Call | BookingReply:
+            if hub.gone.is_set():
+                return BookingReply("later")
+            if time.monotonic() >= last_start:
+                log.warning("booking request rejected because the database is too busy")
+                return BookingReply("later")
+            return BookingReply("later") if self._is_suspended(tx) else start(tx, turn)
+
+        call = None
+        try:
+            call = await self.admission.start_call(
+                hub,
+                lambda: self._database.write(start_in_time),
+                lambda result: result not in (BookingReply("later"), BookingReply("busy")),
+            )
+            return call, turn
+        finally:
+            if not isinstance(call, _Call) or call.request is None:
+                self._connections.release(turn)
 
     async def _wait_for_outcome(self, call: _Call, gone: asyncio.Event) -> CallOutcome | None:
         """Wait for a call's outcome. Return None if the hub disconnects first."""
@@ -337,7 +385,7 @@ class BookingHandler:
         await self._database.write(remove_caller)
         self._wakeup.notify(*delivery_topics(Side))
 
-    async def _execute(self, call: _Call, until: float) -> None:
+    async def _execute(self, call: _Call, turn: Turn, until: float) -> None:
         """Send a call's request to EMIAS and store an outcome before the deadline, whatever EMIAS does.
 
         A response is accepted as long as there is enough time left to store it. After that, a request that
@@ -349,9 +397,8 @@ class BookingHandler:
         outcome = None
         try:
             if call.request is not None:
-                send_task = asyncio.create_task(
-                    self._deliverer.send_now(call.request, until - reserve_seconds)
-                )
+                calls = self._deliverer.send_now(call.request, until - reserve_seconds)
+                send_task = asyncio.create_task(self._connections.send(turn, calls, _has_responded))
                 await asyncio.wait({send_task}, timeout=max(0.0, until - reserve_seconds - time.monotonic()))
                 result = send_task.result() if send_task.done() else None
             outcome, due_sides = await self._database.write(
@@ -448,6 +495,10 @@ def _has_confirmed_status(row: PairRow, status: str) -> bool:
     if is_held(row.pair) or row.pair.closed or state.sent is not None:
         return False
     return state.presence == Presence.HERE and (state.current or {}).get("status") == status
+
+
+def _has_responded(result: Outcome) -> bool:
+    return result.result not in (SendResult.WAIT, SendResult.LATE)
 
 
 def _was_overtaken(result: Outcome | None) -> bool:

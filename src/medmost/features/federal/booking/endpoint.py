@@ -376,7 +376,9 @@ class FerEndpoint:
 
         result = await self._read(request, call, load)
         policy_id, schedule, at = self._accept(result)
-        reply = await self._bookings.book(policy_id, str(schedule["schedule_id"]), at, call)
+        reply = await self._bookings.book(policy_id, schedule, at, call)
+        if reply.code == "busy":
+            self._report(routes.OVERLOAD, routes.BUSY)
         room = str(schedule["room"] or "")
         return self._render_reply(request, reply, request.text("Slot_Id"), moscow_time(at), room)
 

@@ -39,6 +39,7 @@ class BookingRunner:
             self.directory,
             deliverer,
             app.wakeup,
+            connections=app.config.systems.emias.in_flight,
             basis=app.config.legal.booking_basis,
         )
         self._forward = (

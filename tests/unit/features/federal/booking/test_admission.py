@@ -27,7 +27,7 @@ class Rush:
         self.slowdown = 1
         self.rng = random.Random(1)
         self.loop = SimLoop(self.rng, shuffles=False)
-        self.admission = Admission()
+        self.admission = Admission(connections=32)
         self.reader, self.writer, self.cpu = asyncio.Lock(), asyncio.Lock(), asyncio.Lock()
 
     async def compute(self, seconds):

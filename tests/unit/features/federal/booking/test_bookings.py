@@ -326,7 +326,7 @@ class BusyDatabase:
         return await original(operation)
 
 
-@pytest.mark.parametrize("step", ["FerEndpoint._book", "BookingHandler.book", "BookingHandler._execute"])
+@pytest.mark.parametrize("step", ["FerEndpoint._book", "BookingHandler._start", "BookingHandler._execute"])
 async def test_busy_database_does_not_delay_the_response(tmp_path: Path, step: str) -> None:
     """The hub gets "try later" before the deadline, and writes that complete afterward leave no visit."""
     clock = ManualClock()
@@ -349,7 +349,7 @@ async def test_request_that_waited_too_long_is_not_started(tmp_path: Path) -> No
     async with booking_env(tmp_path) as (env, hub):
         await hub.identify(ANNA)
         slot = (await hub.free_times())[0]
-        busy = BusyDatabase(env, "BookingHandler.book")
+        busy = BusyDatabase(env, "BookingHandler._start")
         asyncio.get_running_loop().call_later(0.6, busy.free.set)
         assert await book_within(hub, slot, seconds=1) == "INTERNAL_ERROR"
         booking_count = await env.database.read(

@@ -12,7 +12,7 @@ from medmost.metrics import Metrics
 from medmost.store.controls import stages
 from medmost.systems.soap.envelope import IncomingCall
 from medmost.systems.template_directory import BUILTIN_TEMPLATES_DIR
-from support.fakes.fer_hub import ANNA, BORIS, booking_env, connect_hub
+from support.fakes.fer_hub import ANNA, BORIS, CLINIC, booking_env, connect_hub, visits
 
 BUSY = "Сервис записи перегружен: попробуйте через несколько минут"
 
@@ -69,3 +69,21 @@ def test_own_codes_without_the_row_use_the_one_for_later(tmp_path):
     (tmp_path / "fer-codes.csv").write_text("\n".join(line for line in lines if not line.startswith("busy,")))
     rejections = load_codes(tmp_path).rejections
     assert rejections["busy"] == rejections["later"]
+
+
+async def test_full_connections_reject_only_a_new_booking(tmp_path, monkeypatch):
+    async with booking_env(tmp_path) as (env, hub):
+        await hub.identify(ANNA)
+        slot, other, *_ = await hub.free_times()
+        booking = (await hub.book(slot)).booking
+        connections = hub.bookings.admission.connections
+        monkeypatch.setattr(connections, "expected_seconds", lambda clinic: 4.0 if clinic else 0.0)
+        turns = [await connections.take(CLINIC, 5) for _ in range(connections.count)]
+        assert (await hub.book(other)).first("Comment") == BUSY
+        assert (await hub.book(slot)).booking == booking
+        assert (await hub.cancel(booking)).code == "SUCCESS"
+        await env.synchronize()
+        assert len(visits(env)) == 1
+        connections.release(turns[0])
+        assert (await hub.book(other)).booking == (await hub.book(other)).booking != ""
+        assert (await connections.take(CLINIC, 5)).is_granted  # no request has retained the connection

@@ -12,15 +12,17 @@ import hashlib
 import math
 import time
 import zlib
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
 from datetime import datetime, timedelta
+from functools import lru_cache
 from ipaddress import ip_address, ip_network
 from pathlib import Path
 from typing import Any, Final, Literal
 from urllib.parse import unquote
 
 import msgspec
-from jinja2 import ChoiceLoader, Environment, FileSystemLoader, StrictUndefined
+from jinja2 import ChoiceLoader, Environment, FileSystemLoader, StrictUndefined, Template, pass_context
+from jinja2.runtime import Context, Macro
 from lxml import etree
 from markupsafe import Markup
 
@@ -248,6 +250,23 @@ _FILTERS: Final[dict[str, Callable[..., object]]] = {
 """Template filters for binary data. The checksum algorithm that a service expects is not always known."""
 
 
+MAX_CACHED_FRAGMENTS: Final = 20_000
+
+
+@lru_cache(16)
+def _fragments(_template: Template, _macro: str) -> dict[Hashable, str]:
+    return {}
+
+
+@pass_context
+def _cached_lines(context: Context, items: Iterable[Hashable], macro: Macro) -> Markup:
+    """Render a line for each item with a macro that uses nothing else, and cache the lines."""
+    cache = _fragments(context.environment.get_template(context.name or ""), macro.name)
+    if len(cache) > MAX_CACHED_FRAGMENTS:
+        cache.clear()
+    return Markup("\n".join([cache.get(item) or cache.setdefault(item, macro(item)) for item in items]))  # noqa: S704  # autoescaped by Jinja
+
+
 class Templates:
     """The templates of outgoing messages. Files in the directory `own` override the built-in ones."""
 
@@ -260,7 +279,7 @@ class Templates:
             lstrip_blocks=True,
             loader=ChoiceLoader(loaders),
         )
-        self._environment.filters |= _FILTERS
+        self._environment.filters |= _FILTERS | {"cached_lines": _cached_lines}
 
     def fill(self, name: str, /, **values: Any) -> Markup:
         """Render the template `name`.xml. An undefined variable is a programming error and raises."""

@@ -20,10 +20,8 @@
 <Patient_Id>{{ patient }}</Patient_Id>
 {% elif organizations is defined %}
 <MO_List>
-{# A city has a thousand clinics, and calling a macro for each would double the time of the response. #}
-{% for one in organizations %}
-<MO><MO_Id>{{ one.oid }}</MO_Id><MO_OID>{{ one.oid }}</MO_OID><MO_Name>{{ one.name }}</MO_Name><MO_Address>{{ one.address or "Адрес не указан" }}</MO_Address>{% if one.phone %}<MO_Phone>{{ one.phone }}</MO_Phone>{% endif %}</MO>
-{% endfor %}
+{# A city has a thousand clinics, so the line of each is rendered once. #}
+{{ organizations | cached_lines(clinic) }}
 </MO_List>
 {% elif posts is defined %}
 <Service_Post_Specs>

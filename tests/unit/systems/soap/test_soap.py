@@ -108,3 +108,12 @@ async def test_signature_covers_body_timestamp_and_addressing_headers(tmp_path: 
     pair = encode_dss_signature(int.from_bytes(value[:32]), int.from_bytes(value[32:]))
     key.verify(pair, canonical(next(root.iter(f"{DS}SignedInfo"))), ECDSA(hashes.SHA256()))
     assert read_message(etree.tostring(root)).header("ReplyTo") == "https://clinic.example.org/remd"
+
+
+def test_cached_lines_are_escaped_and_follow_their_items_and_template(tmp_path) -> None:
+    for tag in ("a", "b"):
+        macro = f"{{% macro line(x) %}}<{tag}>{{{{ x }}}}</{tag}>{{% endmacro %}}"
+        (tmp_path / "list.xml").write_text(macro + "{{ items | cached_lines(line) }}")
+        templates = Templates(tmp_path)
+        assert templates.fill("list", items=["<", "1"]) == f"<{tag}>&lt;</{tag}>\n<{tag}>1</{tag}>"
+        assert templates.fill("list", items=["2", "<"]) == f"<{tag}>2</{tag}>\n<{tag}>&lt;</{tag}>"

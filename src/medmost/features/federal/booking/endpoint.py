@@ -8,10 +8,9 @@ from __future__ import annotations
 import asyncio
 import hashlib
 import time
-from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from functools import partial
-from typing import Final, Protocol, TypeVar, cast
+from typing import Final, NamedTuple, Protocol, TypeVar, cast
 
 import structlog
 from msgspec import structs
@@ -27,7 +26,7 @@ from medmost.features.federal.booking.codes import Reason
 from medmost.features.federal.booking.directory import Directory, PatientIdentity, moscow_time, parse_slot_id
 from medmost.features.federal.booking.protocol import BOOKING_METHODS, HubRequest, ResponseRenderer
 from medmost.features.federal.booking.proxied_calls import ProxiedCallObserver
-from medmost.features.federal.booking.queries import HubQueries, Query, QueryResult
+from medmost.features.federal.booking.queries import HubQueries, QueryResult
 from medmost.metrics import Metrics
 from medmost.store.channels import bookings as calls
 from medmost.store.controls import stages
@@ -90,6 +89,14 @@ class LookupThrottle(Protocol):
     def record_success(self, name: str, address: str) -> None: ...
 
 
+class _Choice(NamedTuple):
+    """The time that a patient wants to book. `policy` is a pair ID."""
+
+    policy: int
+    schedule: Fields
+    at: int
+
+
 class _Reject(Exception):  # control flow, not a failure
     """Raised to reject the hub's request with a reason."""
 
@@ -133,11 +140,6 @@ class FerEndpoint:
         self._tasks: set[asyncio.Task[object]] = set()
         self._last_reports: dict[routes.Route, tuple[float, str | None]] = {}
         self._queries = HubQueries(context, directory).by_method
-        self._methods: dict[str, Callable[[HubRequest, IncomingCall, Stage], Awaitable[bytes]]] = {
-            "GetPatientInfo": self._patient,
-            "CreateAppointment": self._book,
-            "CancelAppointment": self._cancel,
-        }
 
     async def __call__(self, call: IncomingCall) -> SoapResponse:
         """Handle a request and respond with HTTP 200 and a result code in the body.
@@ -223,36 +225,48 @@ class FerEndpoint:
 
     async def _dispatch(self, request: HubRequest, call: IncomingCall) -> tuple[Stage, bytes | None]:
         """Return the stage of visits and the response body (None if the request must be forwarded)."""
-        query = self._queries.get(request.method) if request.is_plain_visit else None
-        method = self._methods.get(request.method) if request.is_plain_visit else None
+        method = request.method if request.is_plain_visit else ""
         if request.method == "GetPatientInfo" and self._forward is None and not self._admit():
             return Stage.FULL, self._dialect.render_rejection(request, "busy")  # no stage would forward it
-        stage, result = await self._read(request, call, partial(self._read_stage_and_query, request, query))
-        is_unsupported = (query is None and method is None) or request.wants_referrals
+        if method == "GetPatientInfo" and self._forward is None:
+            stage, result = Stage.FULL, None  # every stage identifies patients
+        else:
+            stage, result = await self._read(request, call, partial(self._read_for_session, request, method))
+        is_unsupported = not self._is_implemented(method) or request.wants_referrals
         if self._forward is not None and (
             not stage.share or (is_unsupported and await self._hand_over(request))
         ):
             return stage, None
         try:
-            if method is not None:
-                return stage, await method(request, call, stage)
-            if query is None:
+            if method == "GetPatientInfo":
+                return stage, await self._patient(request, call, stage)
+            if method == "CancelAppointment":
+                return stage, await self._cancel(request, call, stage)
+            if not self._is_implemented(method):
                 raise _Reject("unsupported")
-            return stage, self._dialect.render(request, **self._accept(result))
+            content = self._accept(result)
+            if isinstance(content, _Choice):
+                return stage, await self._book(request, call, content)
+            return stage, self._dialect.render(request, **content)
         except _Forward:
             return stage, None
         except _Reject as rejection:
             return stage, self._dialect.render_rejection(request, rejection.reason)
 
-    def _read_stage_and_query(
-        self, request: HubRequest, query: Query | None, tx: Transaction
-    ) -> tuple[Stage, QueryResult | None]:
+    def _read_for_session(
+        self, request: HubRequest, method: str, tx: Transaction
+    ) -> tuple[Stage, QueryResult | _Choice | None]:
+        """Read the stage, and in the same transaction the result of a query or the subject of a booking."""
         stage = stages.stage_of(tx, VISIT)
-        if query is None or (self._forward is not None and not stage.share):
+        query = self._queries.get(method)
+        needs_session = query is not None or method == "CreateAppointment"
+        if not needs_session or (self._forward is not None and not stage.share):
             return stage, None
         policy = self._session_policy(tx, request)
         if not isinstance(policy, PairRow):
             return stage, policy
+        if query is None:
+            return stage, self._read_choice(tx, request, policy) if stage.share else "later"
         return stage, query(tx, request, identifying_fields(policy.pair) or {}, stage)
 
     def _accept(self, result: T | Reason | None) -> T:
@@ -268,7 +282,7 @@ class FerEndpoint:
         return result
 
     def _is_implemented(self, method: str) -> bool:
-        return method in self._methods or method in self._queries
+        return method in ("GetPatientInfo", *BOOKING_METHODS) or method in self._queries
 
     async def _hand_over(self, request: HubRequest) -> bool:
         """Return whether the existing service can handle an unsupported request.
@@ -358,24 +372,17 @@ class FerEndpoint:
         return False
 
     # ------------------------------------------------------------ booking
-    async def _book(self, request: HubRequest, call: IncomingCall, stage: Stage) -> bytes:
+    def _read_choice(self, tx: Transaction, request: HubRequest, policy: PairRow) -> _Choice | Reason:
         slot = parse_slot_id(request.text("Slot_Id"))
         clinic = request.text("MO_OID")
+        if slot is None or (schedule := self._directory.schedule(tx, slot[0])) is None:
+            return "not_found"
+        if clinic and not self._directory.is_within(tx, str(schedule["organization_oid"]), clinic):
+            return "not_found"
+        return _Choice(policy.pair.id, schedule, slot[1])
 
-        def load(tx: Transaction) -> tuple[int, Fields, int] | Reason | None:
-            policy = self._session_policy(tx, request)
-            if not isinstance(policy, PairRow):
-                return policy
-            if not stage.share:
-                return "later"
-            if slot is None or (schedule := self._directory.schedule(tx, slot[0])) is None:
-                return "not_found"
-            if clinic and not self._directory.is_within(tx, str(schedule["organization_oid"]), clinic):
-                return "not_found"
-            return policy.pair.id, schedule, slot[1]
-
-        result = await self._read(request, call, load)
-        policy_id, schedule, at = self._accept(result)
+    async def _book(self, request: HubRequest, call: IncomingCall, choice: _Choice) -> bytes:
+        policy_id, schedule, at = choice
         reply = await self._bookings.book(policy_id, schedule, at, call)
         if reply.code == "busy":
             self._report(routes.OVERLOAD, routes.BUSY)

@@ -321,12 +321,14 @@ class BusyDatabase:
             setattr(env.database, method, partial(self._wait_and_run, getattr(env.database, method)))
 
     async def _wait_and_run(self, original: Any, operation: Any) -> Any:
-        if self._caller in getattr(operation, "__qualname__", ""):
+        if self._caller in getattr(getattr(operation, "func", operation), "__qualname__", ""):
             await self.free.wait()
         return await original(operation)
 
 
-@pytest.mark.parametrize("step", ["FerEndpoint._book", "BookingHandler._start", "BookingHandler._execute"])
+@pytest.mark.parametrize(
+    "step", ["FerEndpoint._read_for_session", "BookingHandler._start", "BookingHandler._execute"]
+)
 async def test_busy_database_does_not_delay_the_response(tmp_path: Path, step: str) -> None:
     """The hub gets "try later" before the deadline, and writes that complete afterward leave no visit."""
     clock = ManualClock()

@@ -1,7 +1,9 @@
 """Measure bookings through FER with two workers on PostgreSQL, in a city with Moscow's number of schedules.
 
 Citizens first arrive as fast as medmost serves them, which gives its capacity, and then at multiples of that
-rate. The benchmark starts its own PostgreSQL server. See docs/dev/benchmarks.md.
+rate. Finally, EMIAS becomes the bottleneck. The benchmark starts its own PostgreSQL server.
+
+See docs/dev/benchmarks.md.
 """
 
 from __future__ import annotations
@@ -40,11 +42,17 @@ from medmost_stand.world.identifiers import snils
 PEAK_PER_SECOND: Final = 17
 """The estimated bookings per second in Moscow's busiest hour."""
 CONCURRENT_CITIZENS: Final = 32
+MAX_CONCURRENT_SESSIONS: Final = 64
+"""Enough for over 100 bookings a second, although each waits for two calls to EMIAS."""
 LATENCY_SECONDS: Final = 0.2
 """The response time of every call to EMIAS."""
+SLOW_LATENCY_SECONDS: Final = 2.0
+SLOW_MULTIPLE: Final = 1.5
+"""The arrivals at a slow EMIAS, relative to the bookings that the connections allow."""
+CALLS_PER_BOOKING: Final = 2
 MIN_BOOKINGS: Final = 10
-PEOPLE_PER_BOOKING: Final = 5
-"""The people for each booking of the first phase. The others book in the later phases."""
+PEOPLE_PER_BOOKING: Final = 20
+"""The people for each booking of the first phase. By default, their slots last for 130 bookings a second."""
 SLOTS_PER_DOCTOR: Final = 24
 SPECIALITIES: Final = ("602", "3", "6", "603", "2")
 RAMP_UP_SHARE: Final = 0.4
@@ -249,7 +257,7 @@ class Benchmark:
         before = counters(self.server, self.pids)
         started_at = time.monotonic()
         outcomes = await self.citizens.back_to_back(
-            CONCURRENT_CITIZENS, self.args.bookings, self.args.seconds
+            MAX_CONCURRENT_SESSIONS, self.args.bookings, self.args.seconds
         )
         seconds = time.monotonic() - started_at
         used = self._used_since(before)
@@ -274,7 +282,6 @@ class Benchmark:
         return _rounded({"multiple": multiple, "arrivals_per_second": multiple * capacity} | figures | shares)
 
     async def run(self) -> dict[str, Any]:
-        await self.citizens.back_to_back(len(WORKERS), 2 * len(WORKERS), float("inf"))  # fills the caches
         results: dict[str, Any] = {name: await self.single_list(step) for name, step in LIST_REQUESTS.items()}
         results["maximum"] = await self.maximum()
         _log(f"capacity: {results['maximum']['per_second']:.1f} bookings per second")
@@ -293,13 +300,45 @@ async def fill(city: Installation, server: Server) -> None:
         connection.execute("CHECKPOINT")
 
 
+@asynccontextmanager
+async def started(
+    city: Installation, server: Server, citizens: Citizens, args: argparse.Namespace, latency_seconds: float
+) -> AsyncIterator[Benchmark]:
+    """Run the workers for these citizens. Once they are ready, EMIAS takes this time for every call."""
+    emias = city.systems[Side.EMIAS]
+    emias.latency_seconds = emias.read_latency_seconds = 0.0
+    async with serving(city) as addresses:
+        citizens.addresses = list(addresses.values())
+        await citizens.back_to_back(len(WORKERS), 2 * len(WORKERS), float("inf"))  # fills the caches
+        emias.latency_seconds = emias.read_latency_seconds = latency_seconds
+        yield Benchmark(citizens, server, list(addresses), args)
+
+
+async def slow_clinic(
+    city: Installation, server: Server, citizens: Citizens, args: argparse.Namespace
+) -> Figures:
+    """Let more citizens arrive than the connections to a slow EMIAS allow.
+
+    The workers have few connections, so that the result does not depend on the speed of the machine.
+    """
+    visits = city.systems[Side.EMIAS].collections["visit"]
+    capacity = len(WORKERS) * args.connections / (CALLS_PER_BOOKING * SLOW_LATENCY_SECONDS)
+    with city.configured(SYSTEMS__EMIAS__IN_FLIGHT=args.connections):
+        async with started(city, server, citizens, args, SLOW_LATENCY_SECONDS) as benchmark:
+            visits_before, confirmed_before = len(visits), len(citizens.confirmed_policies)
+            figures = await benchmark.rush(SLOW_MULTIPLE, capacity)
+    confirmed = len(citizens.confirmed_policies) - confirmed_before
+    needless = len(visits) - visits_before - confirmed
+    return figures | {"confirmed_in_whole_phase": confirmed, "visits_for_rejected": needless}
+
+
 async def measure(city: Installation, server: Server, args: argparse.Namespace) -> dict[str, Any]:
-    async with serving(city) as addresses, hub_client() as http:
-        emias = city.systems[Side.EMIAS]
-        emias.latency_seconds = LATENCY_SECONDS
-        emias.read_latency_seconds = LATENCY_SECONDS
-        citizens = Citizens(http, city.population, list(addresses.values()))
-        results = await Benchmark(citizens, server, list(addresses), args).run()
+    async with hub_client() as http:
+        citizens = Citizens(http, city.population, [])
+        async with started(city, server, citizens, args, LATENCY_SECONDS) as benchmark:
+            results = await benchmark.run()
+        _log("EMIAS becomes slow")
+        results["slow_clinic"] = await slow_clinic(city, server, citizens, args)
     check_visits(city, citizens.confirmed_policies)
     return results
 
@@ -316,6 +355,7 @@ async def measure_releases(folder: Path, args: argparse.Namespace) -> dict[str, 
         "attached_only": args.attached_only,
         "seconds": args.seconds,
         "pause_seconds": args.pause,
+        "slow_clinic_connections": args.connections,
     }
     results: dict[str, Any] = {"machine": machine(), "setup": setup}
     settings = CHANNELS | {"SYSTEMS__GOSUSLUGI__FER__ATTACHED_ONLY": str(args.attached_only).lower()}
@@ -355,6 +395,8 @@ def _main_figures(results: dict[str, Any]) -> Figures:
         figures[f"confirmed at {rush['multiple']:g} times the capacity, % of it"] = rush[
             "percent_of_capacity"
         ]
+    figures["slow clinic: confirmed, % of the capacity"] = results["slow_clinic"]["percent_of_capacity"]
+    figures["slow clinic: visits for rejected citizens"] = results["slow_clinic"]["visits_for_rejected"]
     for name in LIST_REQUESTS:
         figures[f"list of {name}: median, ms"] = results[name]["median_ms"]
         figures[f"list of {name}: CPU time, ms"] = results[name]["cpu_ms"]
@@ -378,6 +420,7 @@ def _parse_arguments() -> argparse.Namespace:
     add("--seconds", type=float, default=45, help="time for which citizens arrive in each phase")
     add("--multiples", type=float, nargs="*", default=[1, 2, 3], help="arrival rates, relative to capacity")
     add("--pause", type=float, default=1, help="average seconds between a citizen's steps in a rush")
+    add("--connections", type=int, default=8, help="connections of each worker to the slow EMIAS")
     add("--schedules", type=int, default=RushPopulation.schedules, help="number of open schedules")
     add("--attached-only", action="store_true", help="enable the setting gosuslugi.fer.attached_only")
     add_beside_option(parser)
@@ -385,11 +428,11 @@ def _parse_arguments() -> argparse.Namespace:
     args = parser.parse_args()
     if args.bookings < MIN_BOOKINGS:
         parser.error(f"--bookings must be at least {MIN_BOOKINGS}")
-    min_schedules = max(2 * SCHEDULES_PER_ORGANIZATION, 5 * args.bookings)  # enough district internists
+    min_schedules = max(2 * SCHEDULES_PER_ORGANIZATION, 10 * args.bookings)  # enough district internists
     if args.schedules < min_schedules:
         parser.error(f"--schedules must be at least {min_schedules}")
-    if min(args.seconds, *args.multiples, 1) <= 0:
-        parser.error("--seconds and --multiples must be positive")
+    if min(args.seconds, args.connections, *args.multiples) <= 0:
+        parser.error("--seconds, --connections and --multiples must be positive")
     return args
 
 

@@ -123,8 +123,11 @@ class Citizens:
     """The people of a city. Their sessions alternate between the workers, and each wants another slot."""
 
     def __init__(self, http: aiohttp.ClientSession, population: Population, addresses: Sequence[str]) -> None:
+        self.addresses = addresses
         self._sessions: Iterator[Session] = (
-            Session(http, addresses[n % len(addresses)], population, n * _STRIDE % population.people)
+            Session(
+                http, self.addresses[n % len(self.addresses)], population, n * _STRIDE % population.people
+            )
             for n in count()
         )
         self._chosen_slots: set[str] = set()

@@ -185,6 +185,9 @@ def test_bookings_report_their_rate_and_the_wait_for_the_global_lock(tmp_path: P
     [rush] = results["rush"]
     assert rush["arrivals_per_second"] == pytest.approx(0.3 * maximum["per_second"], abs=0.001)
     assert rush["failed"] == 0
+    slow = results["slow_clinic"]
+    assert (slow["arrivals_per_second"], slow["visits_for_rejected"]) == (6, 0)
+    assert slow["confirmed_in_whole_phase"] > 0
 
 
 def test_rush_city_gives_each_person_an_internist_in_their_own_clinic() -> None:

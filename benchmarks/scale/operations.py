@@ -131,6 +131,8 @@ CALLS: Final = (
     Call("notices.contact.remove", None, [response("notices.contact", **_CONTACT)], name="duty"),
     Call("notices.silence", minutes=1),
     Call("notices.silence.end", None, [response("notices.silence", minutes=1)], place=0),
+    Call("shift.show"),
+    Call("shift.show month", month=f"{datetime.now(UTC):%Y-%m}"),
     Call("pairs.list"),
     Call("pairs.list withheld", state="withheld"),
     Call("pairs.list outdated", state="outdated"),

@@ -23,6 +23,7 @@ from medmost.mapping.version import kind_hash
 from medmost.store.channels import bookings
 from medmost.store.controls import mapping_versions
 from medmost.store.leader import SoleProcess
+from medmost.store.records import link_counts
 from medmost.sync.engine.housekeeping import run_housekeeping
 from medmost.sync.remapping import remap
 from medmost.upgrades import steps as upgrade_steps
@@ -121,6 +122,9 @@ def cases(city: Installation) -> Iterator[Case]:
     }
     for name, run in upgrade_passes.items():
         yield case(f"upgrade pass {name}", Phase.REWRITES, run, f"DELETE FROM setting WHERE name = '{name}'")
+    count_links = partial(database.write, link_counts.count_next_batch)
+    restart = f"INSERT INTO setting VALUES ('{link_counts.POSITION_SETTING}', '0')"
+    yield case("count of linked citizens", Phase.REWRITES, count_links, restart)
     for kind in ("slot", PILOT_KIND):
         yield case(f"remap of {kind}", Phase.REWRITES, partial(_remap_one_batch, city, kind))
     # `key.rotate` is canceled before it reaches this step.

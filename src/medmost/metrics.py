@@ -120,6 +120,7 @@ class Metrics:
         self._visible = self._gauge(
             "visible_records_ratio", "Share of linked citizens' records that they can see", ["system"]
         )
+        self._linked = self._gauge("linked_citizens", "Citizens whose consent is in force", ["system"])
         self._decided = self._gauge("decided_conflicts", "Conflicts decided by the owner of a field", [])
 
     def _kind(self, kind: str) -> str:
@@ -164,6 +165,7 @@ class Metrics:
             self._safety_stops.labels(label("brake", safety_stop.code)).inc()
         self._set_routes(status)
         self._outdated.set(status.tasks.outdated_copies)
+        _set(self._linked, ("gosuslugi",), status.linked_citizens)
         self._decided.set(status.decided_conflicts)
 
     def _set_routes(self, status: Status) -> None:

@@ -109,6 +109,11 @@ SIGNER: Final = {"signer": lambda user: user.snils}
 Lang = Annotated[Literal["ru", "en"], QueryParameter()]
 
 
+Month = Annotated[
+    str | None, QueryParameter(max_length=7, description="YYYY-MM, Moscow time; replaces `hours`")
+]
+
+
 Hours = Annotated[float, QueryParameter(gt=0, le=744)]
 
 
@@ -246,7 +251,7 @@ ROUTES: Final = (
     route("POST /api/v1/check", checks.CheckSystems, "status"),
     route("GET /api/v1/unverified", checks.ShowUnverified, "status"),
     route("GET /api/v1/counts", status.ShowCounts, "status", automatic=True),
-    route("GET /api/v1/shift", status.ShowShift, "status", query={"hours": Hours}),
+    route("GET /api/v1/shift", status.ShowShift, "status", query={"hours": Hours, "month": Month}),
     route("GET /api/v1/clinics/activity", clinics.ListClinicActivity, "status", query={"search": ShortText}),
     route("GET /api/v1/schedule", schedule.ShowSchedule, "status"),
     route("POST /api/v1/schedule/{kind:str}/now", schedule.ReadNow, "status"),

@@ -14,7 +14,7 @@ import msgspec
 
 from medmost.crypto.cipher import Cipher
 from medmost.store import settings
-from medmost.store.history import journal
+from medmost.store.history import incidents, journal
 from medmost.store.sizes import Accuracy, sizes
 from medmost.store.transaction import Transaction
 
@@ -120,7 +120,7 @@ SIMPLE: Final = (
     RetentionCategory(
         "other_documents", "document", "state IN ('refused', 'sent') AND changed_at < ?", days=365
     ),
-    RetentionCategory("troubles", "trouble", "until < ?", days=31),
+    RetentionCategory("troubles", "trouble", "until < ?", days=incidents.RETENTION_DAYS),
     RetentionCategory("bookings", "booking", "outcome IS NOT NULL AND at < ?", days=365),
 )
 """Categories that a single statement can purge, with no further cleanup."""

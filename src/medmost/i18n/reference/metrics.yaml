@@ -7,6 +7,7 @@ medmost_broker_failing: 1, если процесс не может публик�
 medmost_calls_per_minute: Число запросов за последнюю минуту
 medmost_certificate_days: Число дней до окончания срока действия сертификата
 medmost_commits_stalled: 1 для причины, по которой не фиксируются транзакции
+medmost_linked_citizens: Граждане с действующим согласием
 medmost_decided_conflicts: Конфликты, разрешённые в пользу владельца поля
 medmost_deliveries: Доставки по состояниям
 medmost_delivery_seconds: Время от обнаружения изменения до подтверждения записи

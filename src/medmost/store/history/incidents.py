@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Collection
+from math import inf
 
 import msgspec
 
 from medmost.domain.routes import RouteName
 from medmost.store import settings
+from medmost.store.history import monthly_counts
 from medmost.store.rows import insert, select_rows
 from medmost.store.transaction import Transaction
 
@@ -28,6 +30,7 @@ ONGOING_EVENTS = frozenset(
 )
 """Events that open an incident until another event closes it. All other events are instantaneous."""
 CLOSING_EVENTS = {"reachable": "unreachable"} | {f"{event}-ok": event for event in ONGOING_EVENTS}
+RETENTION_DAYS = 31
 MERGE_WINDOW_SECONDS = 3600.0
 """The maximum number of seconds between identical instantaneous events that count as one incident."""
 
@@ -55,7 +58,10 @@ def record_event(tx: Transaction, at: float, event: str, *, system: str, kind: s
     if event in CLOSING_EVENTS:  # a closing event without a code closes the incidents of all codes
         query = "UPDATE trouble SET until = ? WHERE event = ? AND system = ? AND kind = ? AND until IS NULL"
         code_filter = " AND code = ?" if code else ""
-        tx.execute(query + code_filter, (at, CLOSING_EVENTS[event], *scope, *([code] if code else [])))
+        parameters = (at, CLOSING_EVENTS[event], *scope, *([code] if code else []))
+        ended = tx.execute(f"{query}{code_filter} RETURNING since", parameters).fetchall()
+        if ended and event == "reachable":  # workers can report one outage with different codes
+            monthly_counts.add_outage(tx, system, min(row[0] for row in ended), at)
         return
     is_lasting = event in ONGOING_EVENTS
     update = (
@@ -76,10 +82,10 @@ def record_event(tx: Transaction, at: float, event: str, *, system: str, kind: s
     insert(tx, "trouble", event=event, system=system, kind=kind, code=code, since=at, until=until, count=1)
 
 
-def since(tx: Transaction, moment: float, limit: int) -> list[StoredIncident]:
-    """Return the incidents that were ongoing at or after `moment`, newest first."""
-    clauses = "WHERE until IS NULL OR until >= ? ORDER BY since DESC LIMIT ?"
-    return select_rows(tx, StoredIncident, "trouble", clauses, (moment, limit))
+def since(tx: Transaction, moment: float, limit: int, before: float = inf) -> list[StoredIncident]:
+    """Return the incidents that were ongoing at or after `moment` and started `before`, newest first."""
+    clauses = "WHERE (until IS NULL OR until >= ?) AND since < ? ORDER BY since DESC LIMIT ?"
+    return select_rows(tx, StoredIncident, "trouble", clauses, (moment, before, limit))
 
 
 def ongoing(tx: Transaction, events: Collection[str]) -> list[StoredIncident]:

@@ -355,9 +355,9 @@ def stored_time(tx: Transaction, writer: str, seq: int) -> float:
     )
 
 
-def with_actor(tx: Transaction, since: float, limit: int) -> list[str]:
-    """Return the entries written at or after `since` that have an actor, newest first."""
-    return _matching(tx, [_HAS_ACTOR], since, LATEST, limit)
+def with_actor(tx: Transaction, since: float, limit: int, before: float = LATEST) -> list[str]:
+    """Return the entries of a period that have an actor, newest first."""
+    return _matching(tx, [_HAS_ACTOR], since, before, limit)
 
 
 class _Filter(NamedTuple):

@@ -395,6 +395,19 @@ clinic_activity = Table(
     PrimaryKeyConstraint("organization", "shard", "weekday"),
 )
 
+monthly_count = Table(
+    "monthly_count",  # see `store.history.monthly_counts`
+    metadata,
+    Column("month", String, nullable=False),  # YYYY-MM in Moscow
+    Column("figure", String, nullable=False),
+    Column("system", String, nullable=False),
+    Column("kind", String, nullable=False),
+    Column("within", Float, nullable=False),  # for deliveries: the delay in seconds, rounded up
+    Column("shard", INT64, nullable=False),
+    Column("count", BigInteger, nullable=False),
+    PrimaryKeyConstraint("month", "figure", "system", "kind", "within", "shard"),
+)
+
 event = Table(
     "event",
     metadata,

@@ -12,7 +12,7 @@ from medmost.store import retention
 from medmost.store.channels import bookings, policy_checks
 from medmost.store.controls import drift, task_notes
 from medmost.store.database import Database
-from medmost.store.history import clinic_activity, journal
+from medmost.store.history import clinic_activity, journal, monthly_counts
 from medmost.store.leader import Leader, Leadership
 from medmost.store.records import deliveries, pairs, slot_log
 from medmost.store.retention import DAY
@@ -51,6 +51,7 @@ async def run_housekeeping(
 
     def purge_old(tx: Transaction) -> int:
         retention.purge_checkpoints(tx, now, journal_cutoff)
+        monthly_counts.purge(tx, now)
         return sum(
             retention.purge(tx, policy, now - getattr(periods, policy.setting, policy.days) * DAY)
             for policy in retention.SIMPLE

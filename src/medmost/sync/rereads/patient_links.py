@@ -14,10 +14,10 @@ from medmost.domain.read_purposes import READ
 from medmost.domain.record import Side
 from medmost.domain.states import Presence
 from medmost.store.database import Database
-from medmost.store.records import backlog, gaps, links, pairs, pending_reads, wakeups
+from medmost.store.records import backlog, gaps, link_counts, links, pairs, pending_reads, wakeups
 from medmost.store.records.deliveries import advance_history
 from medmost.store.records.patients import group
-from medmost.store.transaction import Transaction
+from medmost.store.transaction import Transaction, lock_exclusive
 from medmost.sync.commit import compare_policies, finish
 from medmost.sync.drift import held_releases
 from medmost.sync.identity.consent_end import delete_medical_values
@@ -43,8 +43,16 @@ def personal_kinds(context: Context) -> list[str]:
     return [name for name, mapping in context.mappings.items() if mapping.kind.personal]
 
 
-def close_link(tx: Transaction, context: Context, link_id: int, actor: str) -> bool:
-    """Revoke a link, and delete the patient's deliveries and record bodies in the same transaction."""
+def close_link(
+    tx: Transaction, context: Context, link_id: int, actor: str, *, is_replaced: bool = False
+) -> bool:
+    """Revoke a link, and delete the patient's deliveries and record bodies in the same transaction.
+
+    Unless the link `is_replaced` by a new one, this counts as a withdrawal.
+    """
+    lock_exclusive(tx)
+    if not is_replaced:
+        link_counts.add_withdrawals(tx, "id", [link_id], context.clock.now())
     patient = links.revoke(tx, link_id, context.clock.now())
     if patient is None:
         return False

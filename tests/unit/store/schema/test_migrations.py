@@ -10,7 +10,7 @@ import sqlalchemy as sa
 from alembic.autogenerate import compare_metadata
 from alembic.runtime.migration import MigrationContext
 
-from medmost.store.records import counts, deliveries
+from medmost.store.records import counts, deliveries, link_counts
 from medmost.store.schema import upgrade
 from medmost.store.schema.tables import metadata
 
@@ -83,6 +83,18 @@ def test_upgrade_from_release_preserves_counts(tmp_path: Path) -> None:
             "due": 1,
             "dead": 1,
         }
+
+
+def test_upgrade_leaves_existing_links_to_be_counted(tmp_path: Path) -> None:
+    upgrade._migrate(tmp_path / "state.db", None, target="0063")
+    with closing(sqlite3.connect(tmp_path / "state.db")) as state, state:
+        insert(state, "link", state="active")
+    upgrade.upgrade(tmp_path / "state.db", keep_copy=False)
+    with closing(sqlite3.connect(tmp_path / "state.db")) as state:
+        assert link_counts.linked_citizens(state) is None
+        while link_counts.count_next_batch(state):
+            continue
+        assert link_counts.linked_citizens(state) == 1
 
 
 def insert(database: sqlite3.Connection, table: str, **values: str) -> None:

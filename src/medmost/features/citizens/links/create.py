@@ -87,7 +87,7 @@ def open_link(tx: Transaction, context: Context, link_request: LinkRequest) -> N
     ):
         raise rejection(*TAKEN)  # ending a link first would make the corrected row look outdated
     for link_id in ended:
-        close_link(tx, context, link_id, "link.add")
+        close_link(tx, context, link_id, "link.add", is_replaced=True)
     account = link_request.account
     for link in relatives:
         if is_child:

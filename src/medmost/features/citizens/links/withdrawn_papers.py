@@ -17,7 +17,7 @@ from medmost.features.citizens.links.row_dates import Row, account_of, cell, sta
 from medmost.features.citizens.links.schemas import ImportLinks
 from medmost.features.common.service import append_journal_entry
 from medmost.files.spreadsheets import is_error_value
-from medmost.store.records import ended_consents, links, patients
+from medmost.store.records import ended_consents, link_counts, links, patients
 from medmost.store.records.links import StoredLink
 from medmost.store.transaction import Transaction, lock_exclusive
 from medmost.sync.commit import review_links
@@ -55,6 +55,7 @@ def withdraw_links(tx: Transaction, app: App, rows: dict[int, Row], request: Imp
                 withdrawn[link.id] = link
                 ids[number] = link.id
     if withdrawn and not request.dry_run:
+        link_counts.add_withdrawals(tx, "id", sorted(withdrawn), now)
         for link in withdrawn.values():
             noon = datetime.combine(date.fromisoformat(link.consent[WITHDRAWAL_DAY]), time(12), MOSCOW)
             ended_consents.add(

@@ -6,5 +6,5 @@ both for the console.
 - Commands: `medmost status`, `medmost sync`, `medmost shift`
 - Pages: `/`, `/wall`, `/shift`, with live updates from `/events` and `/counts`
 - API: `/api/v1/traffic`, `/api/v1/marks/{of}`
-- Tables: none of its own
+- Tables: `monthly_count`, which the engine fills
 """

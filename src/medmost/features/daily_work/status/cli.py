@@ -69,6 +69,8 @@ def print_status(result: Status) -> None:
     out.print(rows)
     _print_excluded(result)
     _print_background_work(result)
+    linked = translate("unknown") if result.linked_citizens is None else result.linked_citizens
+    out.print(f"{translate('Linked citizens')}: {linked}")
     waiting = format_counts(
         {name: getattr(result.deliveries, name) for name in DELIVERIES}, DELIVERY_COUNT_LABELS
     )
@@ -228,8 +230,17 @@ def print_skipped(counts: Mapping[str, int]) -> None:
 
 def print_shift(report: ShiftReport) -> None:
     """Print the shift report, using the same labels as the console."""
+    from medmost.features.daily_work.status import shift_tables
     from medmost.i18n.journal_entries import action_name
 
+    if report.totals:
+        out.print(f"{translate('Period')}: {at(report.since)} – {at(report.until)}")
+        if gap := shift_tables.describe_gap(report, lang()):
+            out.print(gap, style="yellow")
+        totals = table(*(column.text(lang()) for column in shift_tables.TOTALS_COLUMNS))
+        for figure in shift_tables.totals_rows(report.totals, lang(), {}):
+            totals.add_row(*map(str, figure))
+        out.print(totals)
     if report.disconnected:
         out.print(describe_disconnected(report.disconnected, lang()), style="yellow")
     incidents = table(
@@ -244,7 +255,10 @@ def print_shift(report: ShiftReport) -> None:
         times = f" × {incident.count}" if incident.count > 1 else ""
         until = translate("ongoing") if incident.until is None else at(incident.until)
         incidents.add_row(EVENT_LABELS[lang()][incident.event] + times, scope, at(incident.since), until)
-    out.print(incidents if report.troubles else translate("No incidents in this period."))
+    if report.troubles or not report.expired:
+        out.print(incidents if report.troubles else translate("No incidents in this period."))
+    if report.expired:
+        out.print(shift_tables.EXPIRED_NOTE.text(lang()))
     actions = table(
         translate("Action"),
         translate("Count"),
@@ -253,4 +267,7 @@ def print_shift(report: ShiftReport) -> None:
     )
     for row in report.acts:
         actions.add_row(action_name({"act": row.act}, lang()), str(row.count), row.actor, at(row.last))
-    out.print(actions if report.acts else translate("No operator actions in this period."))
+    if report.acts or not report.more:
+        out.print(actions if report.acts else translate("No operator actions in this period."))
+    if report.more:
+        out.print(shift_tables.TRUNCATED_NOTE.text(lang()))

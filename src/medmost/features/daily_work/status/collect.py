@@ -54,6 +54,7 @@ from medmost.store.records import (
     conflicts,
     cursors,
     deliveries,
+    link_counts,
     pair_queries,
     set_aside,
     unknown_keys,
@@ -306,6 +307,7 @@ def stored_status(
         "decided_conflicts": conflicts.decided_count(tx),
         "unsigned": documents.count_unsigned(tx) if with_refs else 0,  # pages have it in the menu
         "upgrade_steps": upgrade_steps.count_unfinished(tx) if with_refs else 0,  # no page shows it
+        "linked_citizens": link_counts.linked_citizens(tx),
         "paused": paused,
         "rate_limited": rate_limited,
         "oldest_delivery_seconds": _oldest_delivery_age(tx, now),

@@ -107,6 +107,7 @@ class View(msgspec.Struct, frozen=True, kw_only=True):
     health_label: str
     figures: list[Figure]
     mission: list[Figure]
+    linked_citizens: int | None
     invisible: tuple[InvisibleRecords, ...]
     waiting: str  # the tasks and citizens that wait for a reply
     disconnected: str  # the clinics that are not connected, and their waiting records
@@ -157,6 +158,7 @@ def build_overview(
         health_label=HEALTH_LABELS[lang][label],
         figures=_queue_figures(status, lang),
         mission=_mission_figures(status, coverage, role, lang),
+        linked_citizens=status.linked_citizens,
         invisible=coverage.causes,
         waiting=_text(waiting, lang, tasks=tasks.waiting, citizens=tasks.waiting_citizens)
         if tasks.waiting

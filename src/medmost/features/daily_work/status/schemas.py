@@ -182,6 +182,7 @@ class Status(Struct, kw_only=True):
     template_errors: list[TemplateFailure] = []
     rejected_organizations: list[RejectedOrganization] = []
     unsigned: int = 0  # the documents that await a doctor's signature
+    linked_citizens: int | None = None  # with a consent in force; None until counted after an upgrade
     upgrade_steps: int = 0  # the unfinished ones
     channels: list[str] = []  # the federal services in use
     channels_without_address: list[str] = []
@@ -333,10 +334,51 @@ class PersonsActs(Struct, kw_only=True):
     last: float
 
 
+class DeliveredRecords(Struct):
+    """The number of confirmed writes of one kind: new records, changes and deletions."""
+
+    kind: str
+    count: int
+
+
+class SystemTotals(Struct, kw_only=True):
+    """A month's deliveries to one system, and its outages. The delays are upper bounds."""
+
+    delivered: int | None = None
+    kinds: list[DeliveredRecords] = []
+    median_delay_seconds: float | None = None
+    p95_delay_seconds: float | None = None
+    outages: int | None = None
+    outage_seconds: int | None = None
+
+
+class MonthTotals(Struct, kw_only=True):
+    """The totals of the whole installation for a calendar month. A figure that was not recorded is null.
+
+    They cover the time from `counted_since`, which is after the month's start if medmost was installed or
+    upgraded in that month. The linked citizens and the open and urgent tasks are those at the month's end.
+    """
+
+    month: str
+    counted_since: float | None = None
+    linked_citizens: int | None = None
+    new_links: int | None = None
+    withdrawals: int | None = None
+    registered_documents: int | None = None
+    rejected_documents: int | None = None
+    bookings: int | None = None
+    cancellations: int | None = None
+    open_tasks: int | None = None
+    urgent_tasks: int | None = None
+    peak_tasks: int | None = None
+    systems: dict[str, SystemTotals]
+
+
 class ShiftReport(Struct, kw_only=True):
     """The incidents and user actions of a period. `more` is true if either list was truncated.
 
-    `disconnected` describes the present, and is null if every clinic is connected.
+    `expired` is true if incidents of the period may have been deleted. `disconnected` describes the present,
+    and is null for a month or if every clinic is connected. Only a month has `totals`.
     """
 
     since: float
@@ -344,11 +386,17 @@ class ShiftReport(Struct, kw_only=True):
     troubles: list[ShiftTrouble]
     acts: list[PersonsActs]
     more: bool
+    expired: bool = False
     disconnected: DisconnectedClinics | None = None
+    totals: MonthTotals | None = None
 
 
 @operation("shift.show", Right.STATE)
 class ShowShift(Request[ShiftReport]):
-    """Get recent incidents and user actions"""
+    """Get incidents, user actions and monthly totals
+
+    `month` is YYYY-MM in Moscow time, and replaces `hours`.
+    """
 
     hours: Annotated[float, Meta(gt=0, le=744)] = 12.0
+    month: str | None = None

@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import asyncio
+import time
 from collections import Counter
 from collections.abc import AsyncIterator
 from datetime import UTC, datetime
-from typing import Annotated, Any, Final
+from typing import Annotated, Any, Final, Literal
 
 from litestar import Response, get
 from litestar.params import FromPath, QueryParameter
@@ -16,12 +17,15 @@ from litestar.response.sse import ServerSentEventMessage
 from medmost.auth.roles import AUTO_REFRESH, STATE, Right, SignedInUser
 from medmost.features.common.views import fingerprint_of
 from medmost.features.daily_work.clinics.schemas import ListClinicActivity
+from medmost.features.daily_work.status import shift_tables
 from medmost.features.daily_work.status.choices import HEALTH_LABELS
 from medmost.features.daily_work.status.presenters import View, build_overview
 from medmost.features.daily_work.status.schemas import ShowCounts, ShowShift
 from medmost.features.daily_work.status.warnings import filter_for_user
 from medmost.i18n.names import Lang
+from medmost.store.history.monthly_counts import RETENTION_MONTHS, month_of
 from medmost.web.banners import Banner, banners
+from medmost.web.csv_export import CSV, as_sheet_csv
 from medmost.web.guards import WebRequest, optional_user, page_language
 from medmost.web.params import Ports
 from medmost.web.ports import ConsolePorts, maybe_await
@@ -63,6 +67,8 @@ SPANS: Final = (8, 12, 24, 72)
 
 
 Hours = Annotated[float, QueryParameter(gt=0, le=744)]
+Month = Annotated[str, QueryParameter(max_length=7)]
+FileFormat = Annotated[Literal["csv"] | None, QueryParameter(name="format")]
 
 
 async def overview(ports: ConsolePorts, lang: Lang, me: SignedInUser | None) -> View:
@@ -115,15 +121,30 @@ async def wall(request: WebRequest, ports: Ports) -> Response[str]:
 
 
 @get("/shift", include_in_schema=False, opt=STATE)
-async def shift(request: WebRequest, ports: Ports, hours: Hours = 12.0) -> Response[str]:
-    view = await overview(ports, page_language(request), optional_user(request))
+async def shift(
+    request: WebRequest, ports: Ports, hours: Hours = 12.0, month: Month = "", file_format: FileFormat = None
+) -> Response[str] | Response[bytes]:
+    """Show the shift report, or return it as a file. A month's report omits the present state."""
+    lang = page_language(request)
+    report = await ports.run(ShowShift(hours, month))
+    month = report.totals.month if report.totals else ""
+    if file_format:
+        period, *rows = shift_tables.csv_rows(report, lang, ports.titles)
+        content = as_sheet_csv([str(cell) for cell in period], rows, ";" if lang == "ru" else ",")
+        disposition = f'attachment; filename="medmost-{month or "shift"}.csv"'
+        return Response(content, media_type=CSV, headers={"content-disposition": disposition})
+    months = [month_of(time.time(), -age) for age in range(RETENTION_MONTHS + 1)]
     return render_screen(
         request,
         "shift.html",
-        overview=view,
-        report=await ports.run(ShowShift(hours)),
+        overview=None if month else await overview(ports, lang, optional_user(request)),
+        report=report,
+        totals=shift_tables.totals_rows(report.totals, lang, ports.titles) if report.totals else [],
+        gap=shift_tables.describe_gap(report, lang),
         hours=hours,
         spans=SPANS,
+        month=month,
+        months=months if not month or month in months else [*months, month],
     )
 
 

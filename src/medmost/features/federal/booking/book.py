@@ -154,7 +154,9 @@ class BookingHandler:
         def expire(tx: Transaction) -> int:
             overdue = bookings.overdue(tx, float("inf") if only_process else self._context.clock.now())
             for call in overdue:
-                if bookings.end(tx, call.id, CallOutcome.LOST, self._context.clock.now()):
+                if bookings.end(
+                    tx, call.id, CallOutcome.LOST, self._context.clock.now(), self._context.writer
+                ):
                     self._roll_back(tx, call.pair, call.act)
             return len(overdue)
 
@@ -379,7 +381,7 @@ class BookingHandler:
 
         def remove_caller(tx: Transaction) -> None:
             if not bookings.leave(tx, call.id) and bookings.outcome_of(tx, call.id) is CallOutcome.DONE:
-                bookings.change(tx, call.id, outcome)
+                bookings.change(tx, call.id, outcome, self._context.writer)
                 self._roll_back(tx, call.pair, call.action)
 
         await self._database.write(remove_caller)
@@ -431,7 +433,7 @@ class BookingHandler:
             outcome = CallOutcome.LATE
         else:
             outcome = CallOutcome.DONE if bookings.callers(tx, call.id) else CallOutcome.HUNG_UP
-        if not bookings.end(tx, call.id, outcome, self._context.clock.now()):
+        if not bookings.end(tx, call.id, outcome, self._context.clock.now(), self._context.writer):
             return bookings.outcome_of(tx, call.id) or outcome, set(Side)
         if outcome is not CallOutcome.DONE:
             self._roll_back(tx, call.pair, call.action)

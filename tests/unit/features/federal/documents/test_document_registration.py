@@ -51,6 +51,15 @@ async def last_response(env: MemoryEnv) -> str | None:
     return row.pair.failures.get("gosuslugi")
 
 
+async def counted(env: MemoryEnv) -> dict[str, int]:
+    """Return the monthly report's figures about results and documents."""
+    query = (
+        "SELECT figure, SUM(count) FROM monthly_count WHERE kind = 'result' OR figure LIKE '%documents' "
+        "GROUP BY figure"
+    )
+    return dict(await env.database.read(lambda tx: tx.execute(query).fetchall()))
+
+
 async def advance_hours(env: MemoryEnv, clock: ManualClock, hours: int = 8) -> None:
     for _ in range(hours * 2):
         clock.at += 1801
@@ -150,6 +159,7 @@ async def test_patient_mismatch_is_cleared_by_correcting_the_policy(tmp_path: Pa
         await sign_all(env, tmp_path)
         await register.work()
         assert (await env.states("result"), len(register.registered)) == ({"level": 1}, 1)
+        assert await counted(env) == {"registered_documents": 1, "rejected_documents": 1, "delivered": 1}
 
 
 @pytest.mark.parametrize("fault", ["unreachable", "drops_responses", "silent", "calls_back_early", "busy"])
@@ -174,6 +184,7 @@ async def test_lost_early_and_late_responses_register_each_version_once(tmp_path
             (file,) = register.latest().values()
             assert text in file.decode()
         assert len(register.registered) == 2
+        assert await counted(env) == {"registered_documents": 2, "delivered": 2}
 
 
 async def test_correction_follows_the_document_whose_response_was_lost(tmp_path: Path) -> None:

@@ -27,7 +27,8 @@ from medmost.store.channels import documents, policy_checks
 from medmost.store.channels.documents import StoredDocument
 from medmost.store.controls import result_review
 from medmost.store.database import Database
-from medmost.store.history import journal
+from medmost.store.history import journal, monthly_counts
+from medmost.store.history.monthly_counts import Figure, Key
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.authorization import Access, authorize, served_visibility
@@ -53,6 +54,10 @@ _STATES = {
     "stopped": DocumentState.SIGNED,
     "returned": DocumentState.REFUSED,
     "refused": DocumentState.REFUSED,
+}
+_FIGURES: Final = {
+    DocumentState.REGISTERED: Figure.REGISTERED_DOCUMENTS,
+    DocumentState.REFUSED: Figure.REJECTED_DOCUMENTS,
 }
 
 
@@ -139,6 +144,8 @@ def store_response(
         policy_checks.expedite_patient(tx, current.patient)
     contents = _after_verdict(current.contents, response, context.clock.now())
     updated = _transition(tx, context, current, _STATES[response.what], contents)
+    if updated.state is not current.state and (figure := _FIGURES.get(updated.state)):
+        monthly_counts.add(tx, updated.changed_at, {Key(figure): 1}, context.writer)
     act = "refused" if response.what == "returned" else response.what
     entry = {"act": f"document.{act}", "document": document.id}
     journal.append(tx, context.writer, updated.changed_at, entry, [document.pair])

@@ -22,7 +22,7 @@ from medmost.features.common.disconnected_clinics import (
     clinics_in_tables,
     connection_tables,
 )
-from medmost.features.common.service import append_journal_entry, kind_heading, resolve_kinds
+from medmost.features.common.service import kind_heading, resolve_kinds
 from medmost.features.daily_work.clinics.schemas import (
     ClinicConnection,
     ConnectClinics,
@@ -45,7 +45,7 @@ from medmost.store.controls.clinic_connections import (
     KindConnections,
     Proposal,
 )
-from medmost.store.history import clinic_activity
+from medmost.store.history import clinic_activity, journal
 from medmost.store.records import clinics
 from medmost.store.transaction import Transaction, lock_exclusive
 from medmost.sync.pairs.clinics import REVIEW_STATES
@@ -160,6 +160,7 @@ async def connect_clinics(app: App, request: ConnectClinics) -> ConnectionChange
         connections, oids = _load_for_change(tx, app, request.clinics)
         steps = _plan(app, connections, oids, request)
         request.confirm(_describe_steps(tx, app, steps))
+        now = app.context.clock.now()
         for kind, of_kind in _by_kind(steps):
             table = connections[kind]
             proposed = [step.oid for step in of_kind if step.action == "propose"]
@@ -171,8 +172,8 @@ async def connect_clinics(app: App, request: ConnectClinics) -> ConnectionChange
                 table.disconnections.pop(oid, None)
             if connected and kind != LATER_KINDS:
                 connection_scans.start_connection(tx, kind, connected)
-            _record(tx, app, "clinics.proposed", proposed, actor=request.actor, kind=kind)
-            _record(tx, app, "clinics.connect", connected, actor=request.actor, kind=kind)
+            _record(tx, app, "clinics.proposed", proposed, actor=request.actor, kind=kind, at=now)
+            _record(tx, app, "clinics.connect", connected, actor=request.actor, kind=kind, at=now)
         return _save(tx, app, connections, oids, request.kind)
 
     change = await app.database.write(write)
@@ -192,12 +193,13 @@ async def reject_connection(app: App, request: RejectConnection) -> ConnectionCh
         connections, oids = _load_for_change(tx, app, request.clinics)
         steps = _plan(app, connections, oids, request)
         request.confirm(_describe_steps(tx, app, steps))
+        now = app.context.clock.now()
         for kind, of_kind in _by_kind(steps):
             proposals = connections[kind].proposals
             rejected = [step.oid for step in of_kind]
             for oid in rejected:
                 del proposals[oid]
-            _record(tx, app, "clinics.reject", rejected, actor=request.actor, kind=kind)
+            _record(tx, app, "clinics.reject", rejected, actor=request.actor, kind=kind, at=now)
         return _save(tx, app, connections, oids, request.kind)
 
     return await app.database.write(write)
@@ -216,6 +218,7 @@ async def disconnect_clinics(app: App, request: DisconnectClinics) -> Connection
         connections, oids = _load_for_change(tx, app, request.clinics)
         steps = _plan(app, connections, oids, request)
         request.applied.append(_describe_steps(tx, app, steps))  # a disconnection is never refused
+        now = app.context.clock.now()
         for kind, of_kind in _by_kind(steps):
             table = connections[kind]
             if kind != LATER_KINDS and any(map(table.is_connected, oids)):
@@ -226,7 +229,7 @@ async def disconnect_clinics(app: App, request: DisconnectClinics) -> Connection
                     table.disconnections[oid] = disconnection
                 table.entries[oid] = False
                 table.proposals.pop(oid, None)
-            _record(tx, app, "clinics.disconnect", changed, actor=request.actor, kind=kind)
+            _record(tx, app, "clinics.disconnect", changed, actor=request.actor, kind=kind, at=now)
         return _save(tx, app, connections, oids, request.kind)
 
     change = await app.database.write(write)
@@ -366,9 +369,13 @@ def _listed(app: App, connections: Connections) -> set[str]:
     return clinics_in_tables({kind: connections[kind] for kind in clinic_kinds(app)})
 
 
-def _record(tx: Transaction, app: App, action: str, oids: list[str], *, actor: str, kind: str) -> None:
+def _record(
+    tx: Transaction, app: App, action: str, oids: list[str], *, actor: str, kind: str, at: float
+) -> None:
+    """Journal one kind's change. The shift report counts the entries with the same `at` as one action."""
     if oids and kind != LATER_KINDS:
-        append_journal_entry(tx, app, {"act": action, "actor": actor, "kind": kind, "clinics": oids})
+        entry = {"act": action, "actor": actor, "kind": kind, "clinics": oids}
+        journal.append(tx, app.context.writer, at, entry, [])
 
 
 def _save(

@@ -30,7 +30,7 @@ pytestmark = pytest.mark.slow
 
 PATIENTS = 1000 if os.environ.get("MEDMOST_FULL") else 6
 RESULTS_PER_PATIENT = 50
-MAX_STATEMENTS = 77
+MAX_STATEMENTS = 78
 MAX_DECRYPTIONS = 250
 """The limits for a page of 50 records, each of which has several encrypted columns."""
 

@@ -240,3 +240,45 @@ async def test_new_record_is_reread_when_field_returns(tmp_path: Path) -> None:
         expected_doc = load_mappings()["policy"].write(Side.GOSUSLUGI, POLICY, None)
         assert partner(env, ref)["Телефон"] == expected_doc["Телефон"]
         assert await held_fields(env) == []
+
+
+@pytest.mark.parametrize("is_polled_first", [False, True])
+@pytest.mark.parametrize("cause", ["version conflict", "dropped value"])
+async def test_first_values_hold_a_field_only_if_their_writes_were_applied(
+    tmp_path: Path, cause: str, is_polled_first: bool
+) -> None:
+    """Three citizens add an email address, and each card gets a new version without it."""
+    async with policy_env(tmp_path) as env:
+        refs = (await create_policies(env))[:3]
+        for ref in refs:
+            env.emias.edit("policy", ref, email=None)
+            env.gosuslugi.edit("policy", gosuslugi_ref_for(env, ref), **{"Электронная почта": None})
+            await env.synchronize()
+            await env.engine.poll_once()
+        send = env.emias.write
+        unsaved = set(refs)
+
+        async def write(request: Write) -> Any:
+            response = None
+            if cause == "dropped value":
+                request.doc.pop("email", None)
+                response = await send(request)
+            elif request.ref in unsaved:
+                unsaved.remove(request.ref)
+                env.emias.edit("policy", request.ref, insurerName="СМО 2")
+            if is_polled_first:
+                await env.engine.pollers[Side.EMIAS].poll_to_end("policy")
+            return response or await send(request)
+
+        env.emias.write = write  # type: ignore[method-assign]  # same signature
+        for ref in refs:
+            env.gosuslugi.edit(
+                "policy", gosuslugi_ref_for(env, ref), **{"Электронная почта": "a@post.example"}
+            )
+        await env.synchronize()
+        emails = [env.emias.doc("policy", ref).get("email") for ref in refs]
+        if cause == "version conflict":
+            assert (await held_fields(env), emails, unsaved) == ([], ["a@post.example"] * 3, set())
+        else:
+            assert await held_fields(env) == [("lost", "email", "")]
+        assert [partner(env, ref)["Электронная почта"] for ref in refs] == ["a@post.example"] * 3

@@ -68,6 +68,9 @@ def _handle_transient_error(attempt: Attempt, error: Transient, jitter: Callable
     is_correction = attempt.request.op != "create" or attempt.request.retracts
     backoff = partial(retry_delay, is_correction=is_correction) if error.arrived else OUTAGE.wait
     delay_seconds = backoff(attempt.delivery.attempts, jitter(), error.retry_after)
+    # Attempts that never reach the system must not use up the fast retries of a later failure.
+    if not error.arrived and OUTAGE.window(attempt.delivery.attempts - 1) == OUTAGE.cap:
+        attempt.delivery.attempts -= 1
     is_throttled = error.code in THROTTLED_CODES
     # A request that only gave way to the rate limit must not make the system look unreachable.
     unsent_reason = WaitReason.RATE_LIMIT if is_throttled else WaitReason.UNREACHABLE

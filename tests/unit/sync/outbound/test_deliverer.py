@@ -9,13 +9,17 @@ from typing import Any
 
 import pytest
 
+from medmost.domain.errors import Transient
 from medmost.domain.record import Observation, Side
+from medmost.domain.traffic.rate_limits import MAX_FAST_RETRIES, OUTAGE
 from medmost.mapping import load_mappings
 from medmost.store.database import Database
 from medmost.store.records import deliveries
 from medmost.store.records import refs as record_refs
 from medmost.sync.outbound import deliver
 from medmost.sync.outbound.claim import claim
+from medmost.systems.contract import Write
+from medmost.systems.error_mapping import local_limit_error
 from support.memory.app import ManualClock, MemoryEnv, memory_env
 
 POLICY = {rule.name: rule.example for rule in load_mappings()["policy"].rule.fields}
@@ -218,3 +222,25 @@ async def test_broad_search_does_not_adopt_unrelated_record(tmp_path: Path) -> N
 
 def remote_policies(env: MemoryEnv) -> list[dict[str, Any]]:
     return [env.gosuslugi.doc("policy", ref) for ref in env.gosuslugi.refs("policy")]
+
+
+async def test_attempts_that_were_never_sent_leave_the_fast_retries(tmp_path: Path) -> None:
+    """The retry budget holds a write back for minutes, and its first real attempt then fails."""
+    clock = ManualClock()
+    async with memory_env(tmp_path, clock=clock) as env:
+        policies(env, 1)
+        await env.engine.poll_once()
+        send = env.gosuslugi.write
+        errors = [local_limit_error(Side.GOSUSLUGI)] * 2 * MAX_FAST_RETRIES
+        errors.append(Transient("MM-SYS-DOWN", "HTTP 502", "HTTP 502", arrived=True))
+
+        async def write(request: Write) -> Any:
+            if errors:
+                raise errors.pop(0)
+            return await send(request)
+
+        env.gosuslugi.write = write  # type: ignore[method-assign]  # same signature
+        for _ in range(len(errors) + 1):
+            await env.engine.deliverers[Side.GOSUSLUGI].run_until_idle(0.0)
+            clock.at += OUTAGE.cap + 1
+        assert (errors, len(env.gosuslugi.refs("policy"))) == ([], 1)

@@ -224,13 +224,29 @@ def _note(pair: Pair, kind: Kind, situation: Situation) -> str | None:
         reason = answers.READ_ONLY
     else:
         reason = answers.ALREADY_ATTENDED if clinic.phase is Phase.ATTENDED else answers.CHANGED_BY_CLINIC
-    if not situation.has_request:
+    if not (situation.has_request or _is_doubtful_cancellation(pair, kind, situation)):
         return None
     if portal == ENDED:
         return answers.cancellation_note(reason) if clinic.stands else None
     if portal.slot in (clinic.slot, last_agreed(kind, pair.gosuslugi).slot):
         return None
     return answers.move_note((pair.gosuslugi.current or {}).get(kind.start_field or ""), reason)
+
+
+def _is_doubtful_cancellation(pair: Pair, kind: Kind, situation: Situation) -> bool:
+    """Return whether the citizen canceled a booking before it had ever agreed with the clinic's visit.
+
+    The cancellation may be older than the visit, or concern a later booking of a time that the visit has
+    left. It is therefore not sent, but the citizen must learn that the clinic still expects them.
+    """
+    copy = pair.gosuslugi.current or {}
+    is_canceled = kind.key_released(copy) and not (
+        kind.is_rejected(copy) or answers.is_own_ending(kind, copy)
+    )
+    is_first_comparison = last_agreed(kind, pair.emias) == last_agreed(kind, pair.gosuslugi) == NONE
+    return (
+        is_canceled and is_first_comparison and situation.clinic.phase is Phase.BOOKED and not pair.is_settled
+    )
 
 
 def _plan_portal_record(

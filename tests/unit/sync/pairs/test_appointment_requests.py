@@ -197,3 +197,30 @@ async def test_upgrade_undoes_a_move_that_an_earlier_release_held(clinic, card):
         {"level": 1},
         "taken",
     )
+
+
+@pytest.mark.parametrize("is_booking_read", [False, True])
+@pytest.mark.parametrize("is_replaced", [False, True])
+async def test_cancellation_before_the_first_comparison_of_a_moved_visit_is_answered(
+    clinic, card, is_booking_read, is_replaced
+):
+    env = clinic.env
+    ref = env.emias.put("visit", visit(Side.EMIAS, FIRST, 11))
+    await env.engine.poll_once(["visit"])
+    booking = env.gosuslugi.put("visit", visit(Side.GOSUSLUGI, FIRST, 11))
+    env.emias.put("visit", visit(Side.EMIAS, FIRST, 13), ref)
+    await env.engine.pollers[Side.EMIAS].poll_to_end("visit")
+    if is_booking_read:
+        await env.engine.poll_once(["visit"])
+    env.gosuslugi.put("visit", visit(Side.GOSUSLUGI, FIRST, 11, "cancelled"), booking)
+    if is_replaced:
+        env.gosuslugi.reject_writes("visit", "slot_taken", times=1)
+    await clinic.wait_minutes(3)
+    assert visits(env, Side.GOSUSLUGI) == visits(env, Side.EMIAS) == [(FIRST, 13, "booked")]
+    (copy,) = env.gosuslugi.refs("visit")
+    assert (copy != booking) is is_replaced
+    note = answers.cancellation_note(answers.CHANGED_BY_CLINIC)
+    assert env.gosuslugi.doc("visit", copy)["Комментарий"].endswith(note)
+    env.gosuslugi.edit("visit", copy, **{"Статус записи": "Отменена"})
+    await clinic.wait_minutes(3)
+    assert visits(env, Side.EMIAS) == [(FIRST, 13, "cancelled")]

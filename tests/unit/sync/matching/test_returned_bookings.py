@@ -72,7 +72,12 @@ def notice_restore(tx, env: MemoryEnv) -> None:
 
 
 async def restore_replaced_booking(
-    env: MemoryEnv, side: Side = Side.EMIAS, *, successor: str = "new", is_polled: bool = False
+    env: MemoryEnv,
+    side: Side = Side.EMIAS,
+    *,
+    successor: str = "new",
+    is_polled: bool = False,
+    is_canceled: bool = False,
 ) -> None:
     """Move a visit from 9:00 to 10:00, give 9:00 to `successor`, and restore and repair the portal."""
     await book(env, "first", 9, side=side)
@@ -91,6 +96,9 @@ async def restore_replaced_booking(
         await env.database.write(partial(notice_restore, env=env))
         await deliver(env)
         assert (9, "booked", "first") in shown(env)  # until the repair, nothing else shows the visit at 9:00
+    if is_canceled:
+        env.gosuslugi.edit("visit", *env.gosuslugi.refs("visit"), **{"Статус записи": "Отменена"})
+        await deliver(env)
     report = await audit(env.context, env.database, env.systems, ["visit"], lambda *_: None, pauses=(0, 0))
     await repair(env.context, env.database, env.systems, report.findings)
     if second is not None:
@@ -107,6 +115,13 @@ async def test_booking_is_rejected_and_the_other_visit_gets_its_copy(
     await deliver(env)
     assert (shown(env), shown(env, Side.EMIAS)) == (sorted([*AT_CLINIC, REJECTED]), AT_CLINIC)
     assert await env.states("visit") == {"level": 2, "ambiguous": 1}
+
+
+async def test_canceled_booking_does_not_hide_that_the_other_visit_has_no_copy(env: MemoryEnv) -> None:
+    await restore_replaced_booking(env, is_polled=True, is_canceled=True)
+    await deliver(env)
+    assert shown(env) == sorted([*AT_CLINIC, (9, "cancelled", "first")])
+    assert shown(env, Side.EMIAS) == AT_CLINIC
 
 
 async def test_other_visit_resumes_if_the_rejection_outlasts_its_retries(env: MemoryEnv) -> None:

@@ -29,6 +29,7 @@ from medmost.features.reconciliation.audit.copies import CopyChecker
 from medmost.features.reconciliation.audit.digest import Digester
 from medmost.features.reconciliation.audit.documents import document_findings
 from medmost.features.reconciliation.audit.known_state import (
+    OPEN_STATES,
     KnownPair,
     RecordLocation,
     cannot_be_created,
@@ -204,7 +205,7 @@ class Classifier:
         locations = [location for mismatch in batch for location in _locations(mismatch)]
         known = await self._database.read(partial(find_known_pairs, kind=kind.name, locations=locations))
         unknown = []
-        for mismatch in batch:
+        for mismatch in (part for whole in batch for part in self._separate(kind, whole, known)):
             wrong_copy = next(
                 filter(None, map(self.copies[kind.name].reported.get, _locations(mismatch))), None
             )
@@ -223,6 +224,21 @@ class Classifier:
             if len(self.candidates) >= MAX_CANDIDATES and not self._is_out_of_sync:
                 await self._dismiss_candidates()
             self._add_candidate(candidate, foreign)
+
+    def _separate(
+        self, kind: Kind, mismatch: ComparedObject, known: Mapping[RecordLocation, KnownPair]
+    ) -> list[ComparedObject]:
+        """Separate a held record from a clinic's record that has the same key, but has had another copy.
+
+        The hold would otherwise explain the difference, and hide that the other copy is lost.
+        """
+        held, source = (known.get((side, mismatch.refs.get(side) or "")) for side in BOTH)
+        if held is None or source is None or held.pair == source.pair or held.state not in OPEN_STATES:
+            return [mismatch]
+        is_reported = not self.copies[kind.name].reported.keys().isdisjoint(_locations(mismatch))
+        if is_reported or mismatch.what != "differing" or not source.refs[Side.GOSUSLUGI]:
+            return [mismatch]
+        return [_alone(mismatch, side) for side in BOTH]
 
     async def _dismiss_candidates(self) -> None:
         """Make room for more candidates. Any number can be harmless, such as records that just changed."""
@@ -397,11 +413,16 @@ def _source_alone(mismatch: ComparedObject, wrong_copy: AuditFinding) -> Compare
     """Return the clinic's record that only shares its key with a wrong copy. Its own copy may be lost."""
     if not mismatch.refs.get(Side.EMIAS) or wrong_copy.refs[Side.EMIAS.value]:
         return None
+    return _alone(mismatch, Side.EMIAS)
+
+
+def _alone(mismatch: ComparedObject, side: Side) -> ComparedObject:
+    """Return one of two matched records as a record without a counterpart."""
     return msgspec.structs.replace(
         mismatch,
-        what=MISSING_AT[Side.GOSUSLUGI],
-        refs={**mismatch.refs, Side.GOSUSLUGI: None},
-        versions={**mismatch.versions, Side.GOSUSLUGI: None},
+        what=MISSING_AT[side.other],
+        refs={**mismatch.refs, side.other: None},
+        versions={**mismatch.versions, side.other: None},
         others=(),
         fields=(),
     )

@@ -6,6 +6,8 @@ import asyncio
 from pathlib import Path
 from typing import Any
 
+import pytest
+
 from medmost.domain.record import Side
 from medmost.domain.traffic.bulkheads import (
     NOT_STARTED,
@@ -256,16 +258,27 @@ def test_waiting_requests_do_not_hide_a_slow_key() -> None:
 
 def test_lone_kind_uses_every_slot_if_no_other_is_expected() -> None:
     bulkheads = Bulkheads(32)
-    bulkheads.expects_new_keys = False
+    bulkheads.command_key_count = 1
     assert bulkheads.snapshot().limit("slot", 0, 0.0) == 32
     assert bulkheads.limit("slot", 1, 0.0) == 6
     assert fill(bulkheads, "slot", 0, 0.0) == 32
     assert bulkheads.limit("slot", 0, 2 * SLOW_RESPONSE_SECONDS) == 6
 
 
+@pytest.mark.parametrize(("kinds", "shares"), [("a", [31]), ("ab", [16, 15]), ("abc", [11, 11, 9])])
+def test_kinds_of_a_command_share_all_slots_but_one(kinds: str, shares: list[int]) -> None:
+    bulkheads = Bulkheads(32)
+    bulkheads.command_key_count = 4
+    for kind in kinds * 32:
+        bulkheads.start_request(kind, 0.0)
+        bulkheads.finish_request(kind, 0.0, 0.0)
+    assert [fill(bulkheads, kind, len(kinds) - 1, 0.0) for kind in kinds] == shares
+    assert bulkheads.free_slots("next", len(kinds), 0.0) > 0
+
+
 def test_lone_kind_leaves_the_reserve_while_the_system_is_throttled() -> None:
     bulkheads = Bulkheads(32)
-    bulkheads.expects_new_keys = False
+    bulkheads.command_key_count = 1
     bulkheads.start_request("slot", 0.0)
     bulkheads.restart_request("slot", 0.0, NOT_STARTED, 0.0)
     assert bulkheads.limit("slot", 0, 0.0) == 26

@@ -39,7 +39,8 @@ class Bulkheads:
     While the system is throttled, calls are scarcer than slots, and small shares would mean small batches.
     Every key that is not slow may then use four fifths, and history claims them for one kind at a time.
 
-    If `expects_new_keys` is false, a key that is alone needs to reserve nothing, and uses every slot.
+    A command gets no new work from webhooks or citizens, so its keys share all slots but one. That slot lets
+    a key start while the others hang. If only one key is due, it uses every slot.
     """
 
     def __init__(self, slot_count: int, document_keys: Collection[Hashable] = ()) -> None:
@@ -52,7 +53,7 @@ class Bulkheads:
         self._idle_since: dict[Hashable, float] = {}  # key -> time it became idle, oldest first
         self._waiting_count = 0  # requests that are waiting for the rate limit
         self._throttled_at = -math.inf  # the end of the last such wait
-        self.expects_new_keys = True
+        self.command_key_count: int | None = None  # the number of due keys in a command, or None in a service
 
     def snapshot(self) -> Bulkheads:
         """Return a copy of the current state for use in another thread."""
@@ -62,7 +63,7 @@ class Bulkheads:
         copy._idle_since = dict(self._idle_since)
         copy._waiting_count = self._waiting_count
         copy._throttled_at = self._throttled_at
-        copy.expects_new_keys = self.expects_new_keys
+        copy.command_key_count = self.command_key_count
         return copy
 
     def limit(self, key: Hashable, other_key_count: int, now: float) -> int:
@@ -72,10 +73,17 @@ class Bulkheads:
             return self.base_limit
         if self.is_throttled(now):
             return self.max_limit
-        if not (other_key_count or self.expects_new_keys):
+        if self.command_key_count == 1 and not other_key_count:
             return self.slot_count
-        fair_share = max(self.base_limit, (self.slot_count - self.base_limit) // (other_key_count + 1))
+        fair_share = max(self.base_limit, self._fair_share(key, other_key_count))
         return min(fair_share, self._limits.get(key, self.base_limit))
+
+    def _fair_share(self, key: Hashable, other_key_count: int) -> int:
+        if self.command_key_count is None:
+            return (self.slot_count - self.base_limit) // (other_key_count + 1)
+        shared = self.slot_count - 1
+        used_by_others = sum(map(len, self._in_flight.values())) - self.used_slots(key)
+        return min(math.ceil(shared / (other_key_count + 1)), shared - used_by_others)
 
     def free_slots(self, key: Hashable, other_key_count: int, now: float) -> int:
         """Return how many more requests `key` may start now."""

@@ -309,9 +309,8 @@ class Deliverer:
             self._slots.turns.update([*obsolete, *self._taken], claimed.turns)
             if claimed.lane is not None:
                 self._rotation.record(claimed.lane, claimed.due_lanes)
-                # Unlike a service, a command gets no new work from webhooks or citizens.
-                is_only_kind = len({lane.kind for lane in claimed.due_lanes}) == 1
-                self._slots.expect_new_kinds(not (self._is_one_time_run and is_only_kind))
+                due_kinds = {lane.kind for lane in claimed.due_lanes}
+                self._slots.set_command_kinds(len(due_kinds) if self._is_one_time_run else None)
             if started and self._feed_running:
                 self.wakeup.notify(self.topic)  # the relay must publish them
             # A turn that produced no request leaves its slot free for the next one.
@@ -442,4 +441,4 @@ class Deliverer:
         finally:
             self._written = None
             self._is_one_time_run = False
-            self._slots.expect_new_kinds(True)
+            self._slots.set_command_kinds(None)

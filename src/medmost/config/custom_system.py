@@ -56,7 +56,8 @@ def fill_missing_credentials(values: dict[str, Any], folder: Path) -> None:
 
 def needs_exchange(channels: object, folder: Path) -> bool:
     """Return whether the unvalidated `gosuslugi.channels` leave any kind on the exchange API."""
-    kinds = {*known_kinds(folder), *(path.stem for path in folder.glob("systems/*/kinds/*.y*ml"))}
+    overlays = folder.glob("systems/*/kinds/*.[yY]*[mM][lL]")
+    kinds = {*known_kinds(folder), *(path.stem for path in overlays)}
     return not isinstance(channels, dict) or any(
         channels.get(kind) not in ("fer", "remd", "none") for kind in kinds
     )

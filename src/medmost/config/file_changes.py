@@ -42,7 +42,7 @@ def _is_loaded_at_start(config: Config, path: Path) -> bool:
     if path.parts[0] == "systems":  # a draft is not loaded until systems.toml names it
         used = {getattr(config.systems, side.value).system or side.value for side in BOTH}
         return path.parts[1].removesuffix(".yaml") in used
-    return path != Path("templates", CONSENT_TEMPLATE.name)
+    return path.as_posix().lower() != f"templates/{CONSENT_TEMPLATE.name}"
 
 
 def _digests(folder: Path) -> dict[str, str]:

@@ -176,7 +176,7 @@ def kind_files(folder: Path | None) -> list[Path]:
     """Return the sorted mapping files in a directory, or an empty list if it does not exist."""
     if folder is None or not folder.is_dir():
         return []
-    return sorted(path for path in folder.iterdir() if path.suffix in {".yaml", ".yml"})
+    return sorted(path for path in folder.iterdir() if path.suffix.lower() in {".yaml", ".yml"})
 
 
 def mapping_hash(mappings: dict[str, KindMapping]) -> str:

@@ -7,15 +7,9 @@ from pathlib import Path
 
 from medmost.domain.errors import Fatal
 from medmost.files.spreadsheets import TableError, plain_name, read_table
-from medmost.systems.template_directory import BUILTIN_TEMPLATES_DIR
+from medmost.systems.template_directory import BUILTIN_TEMPLATES_DIR, own_file
 from medmost.translation import gettext as _
 from medmost.translation import verbatim
-
-
-def own_table(directory: Path | None, name: str) -> Path | None:
-    """Return an installation's own version of a table. Windows programs save names in any case."""
-    files = sorted(directory.glob("*"), reverse=True) if directory is not None else ()
-    return next((file for file in files if file.name.lower() == name and file.is_file()), None)
 
 
 def read_codes(
@@ -32,7 +26,7 @@ def read_codes(
     Raises:
         Fatal: With `error_code`, if the file cannot be read or a key in `required_keys` is missing.
     """
-    file = own_table(override_dir, name) or BUILTIN_TEMPLATES_DIR / name
+    file = own_file(override_dir, name) or BUILTIN_TEMPLATES_DIR / name
     names = {column: column for column in columns}
     try:
         table = read_table(file, lambda header: names.get(plain_name(header)), columns, "#")

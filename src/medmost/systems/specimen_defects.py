@@ -8,6 +8,7 @@ from typing import Final
 
 from medmost.domain.specimen_defects import DefectVocabulary, Role
 from medmost.files.yaml_source import FileCodes, YamlSource
+from medmost.systems.template_directory import own_file
 from medmost.translation import gettext as _
 
 BUILTIN_FILE: Final = Path(__file__).parent / "templates" / "specimen-defects.yaml"
@@ -18,8 +19,8 @@ _LISTS: Final = (*Role, _ENDINGS)
 
 def load_defects(templates_dir: Path) -> DefectVocabulary:
     """Return the vocabulary with the laboratory's additions. Raise Fatal MM-CFG-FILE if they are invalid."""
-    own = templates_dir / BUILTIN_FILE.name
-    return _vocabulary(BUILTIN_FILE, own) if own.exists() else builtin_defects()
+    own = own_file(templates_dir, BUILTIN_FILE.name)
+    return _vocabulary(BUILTIN_FILE, own) if own else builtin_defects()
 
 
 @cache

@@ -30,7 +30,7 @@ from medmost.domain.limits import MAX_XML_DEPTH, MAX_XML_TAGS
 from medmost.domain.values.xml_text import xml_safe
 from medmost.systems.signing.signer import Signer
 from medmost.systems.soap.encoding import decode
-from medmost.systems.template_directory import BUILTIN_TEMPLATES_DIR
+from medmost.systems.template_directory import BUILTIN_TEMPLATES_DIR, own_file
 
 Version = Literal["1.1", "1.2"]
 ENVELOPES: dict[Version, str] = {
@@ -267,11 +267,19 @@ def _cached_lines(context: Context, items: Iterable[Hashable], macro: Macro) -> 
     return Markup("\n".join([cache.get(item) or cache.setdefault(item, macro(item)) for item in items]))  # noqa: S704  # autoescaped by Jinja
 
 
+class _AnyCaseLoader(FileSystemLoader):
+    """A loader that finds a template whatever the case of its file name."""
+
+    def get_source(self, environment: Environment, template: str) -> tuple[str, str, Callable[[], bool]]:
+        file = own_file(Path(self.searchpath[0]), template)
+        return super().get_source(environment, file.name if file else template)
+
+
 class Templates:
     """The templates of outgoing messages. Files in the directory `own` override the built-in ones."""
 
     def __init__(self, own: Path | None = None) -> None:
-        loaders = [FileSystemLoader(folder) for folder in (own, BUILTIN_TEMPLATES_DIR) if folder is not None]
+        loaders = [*([_AnyCaseLoader(own)] if own else []), FileSystemLoader(BUILTIN_TEMPLATES_DIR)]
         self._environment = Environment(
             autoescape=True,
             undefined=StrictUndefined,

@@ -16,6 +16,7 @@ from medmost.files.validation import validate_file
 from medmost.files.yaml_source import FileCodes, YamlSource
 from medmost.i18n.names import Lang
 from medmost.i18n.system_titles import apply_system_titles
+from medmost.systems.template_directory import own_file
 from medmost.translation import gettext as _
 
 INVALID: Final = "MM-LINK-TEMPLATE"
@@ -59,7 +60,7 @@ def load_template(path: Path | None) -> Template:
         Fatal: MM-LINK-TEMPLATE if the file is invalid or omits a placeholder.
     """
     builtin = builtin_template()
-    if path is None or not path.exists():
+    if path is None or (path := own_file(path.parent, path.name)) is None:
         return builtin
     source = YamlSource(path, _CODES)
     custom = validate_file(source, Template)

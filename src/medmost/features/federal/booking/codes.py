@@ -7,7 +7,8 @@ from typing import Final, Literal, get_args
 
 import msgspec
 
-from medmost.systems.code_tables import own_table, read_codes
+from medmost.systems.code_tables import read_codes
+from medmost.systems.template_directory import own_file
 
 Reason = Literal[
     "not_found",
@@ -64,7 +65,7 @@ def load_codes(own: Path | None = None) -> Codes:
     for reason, fallback in _FALLBACKS.items():
         rejections.setdefault(reason, rejections[fallback])
     overrides = read_codes("fer-booking-status.csv", columns, own, error_code)
-    if own is not None and own_table(own, "fer-booking-status.csv") is None:
+    if own is not None and own_file(own, "fer-booking-status.csv") is None:
         for reason, (code, _) in read_codes("fer-codes.csv", columns, None, error_code).items():
             has_own_code = rejections[reason][0] != code
             if has_own_code and reason != "slot_taken":  # every release has overridden this reason's code

@@ -25,7 +25,7 @@ from typing import Final, Literal, NamedTuple
 
 import msgspec
 
-from medmost.systems.template_directory import BUILTIN_TEMPLATES_DIR
+from medmost.systems.template_directory import BUILTIN_TEMPLATES_DIR, own_file
 from medmost.translation import gettext as _
 
 ERRORS: Final = "remd-errors.csv"
@@ -141,9 +141,9 @@ def load_error_actions(own: Path | None = None) -> dict[str, ErrorAction]:
     The rows that an installation has copied from release 0.11.0 without a change get their current category.
     """
     builtin = _builtin_actions()
-    if own is None or not (own / ERRORS).is_file():
+    if (file := own_file(own, ERRORS)) is None:
         return dict(builtin)
-    actions = _read(own / ERRORS)
+    actions = _read(file)
     unedited = set(builtin.values())
     for code, action in actions.items():
         if code in builtin and action in unedited and action.next in _NARROWED.get(builtin[code].next, ()):

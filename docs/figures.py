@@ -117,6 +117,14 @@ BOOKING_ROWS = {
     "cpu_ms_per_booking": "CPU time of medmost per booking, ms",
     "database_cpu_ms_per_booking": "CPU time of PostgreSQL per booking, ms",
 }
+BOOKING_BESIDE_ROWS = {
+    ("maximum", "cpu_ms_per_booking"): "CPU time of medmost per booking, ms",
+    ("maximum", "database_cpu_ms_per_booking"): "CPU time of PostgreSQL per booking, ms",
+    ("maximum", "statements_per_booking"): "SQL statements per booking",
+    ("slow_clinic", "percent_of_capacity"): "Slow EMIAS: confirmed, % of what the connections allow",
+    ("slow_clinic", "confirmed_in_whole_phase"): "Slow EMIAS: confirmed in the whole phase",
+    ("slow_clinic", "visits_for_rejected"): "Slow EMIAS: visits created for rejected citizens",
+}
 RUSH_ROWS = {
     "multiple": "Arrivals, relative to the capacity",
     "per_second": "Confirmed bookings per second",
@@ -240,6 +248,17 @@ def bookings(lang: str) -> str:
     return "\n\n".join([*blocks, _caption(results, lang)])
 
 
+def bookings_beside(lang: str) -> str:
+    """Return the cost of a booking and the result of a slow EMIAS, for this release and the previous one."""
+    results = _results("bookings-beside")
+    rows = [
+        [label, *(_number(release[section][key], lang) for release in (results["beside"], results))]
+        for (section, key), label in BOOKING_BESIDE_ROWS.items()
+    ]
+    header = ("Measurement", "Previous release", "This release")
+    return "\n\n".join([table(header, rows), _caption(results, lang)])
+
+
 BLOCKS = {
     block.__name__: block
     for block in (
@@ -251,6 +270,7 @@ BLOCKS = {
         rate_limit,
         booking_rate,
         bookings,
+        bookings_beside,
         document_sizing,
         documents,
     )

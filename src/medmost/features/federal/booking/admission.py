@@ -43,6 +43,8 @@ ADMITTED_SHARE: Final = 0.85
 """The share of the measured capacity that is admitted right after an overload."""
 CONNECTIONS_SHARE: Final = 0.9
 """The share of the capacity of full connections that is admitted, so that few bookings find none free."""
+NEW_SESSION_SECONDS: Final = 10.0
+"""The age below which a session has had no time to book, so that it does not count as booking nothing."""
 SHARE_GROWTH_PER_SECOND: Final = 0.002
 BURST_SECONDS: Final = 2.0
 COUNT_DECAY_SECONDS: Final = 300.0
@@ -139,6 +141,7 @@ class Admission:
         self._updated_at = -math.inf
         self._tokens = 0.0
         self._sessions = 0.0
+        self._new_sessions = 0.0
 
     def admit(self) -> bool:
         """Return whether a new session may start, and count it if so."""
@@ -147,6 +150,7 @@ class Admission:
         self._updated_at = now
         decay = math.exp(-elapsed / COUNT_DECAY_SECONDS)
         self._sessions *= decay
+        self._new_sessions *= math.exp(-elapsed / NEW_SESSION_SECONDS)
         self._queries.arrivals *= decay
         self._calls.arrivals *= decay
         if self.reads.count_slow(now) + self.writes.count_slow(now) >= MIN_SLOW_REQUESTS:
@@ -161,6 +165,7 @@ class Admission:
                 return False
             self._tokens -= 1
         self._sessions += 1
+        self._new_sessions += 1
         return True
 
     async def query(self, call: IncomingCall, read: Callable[[], Awaitable[T]]) -> T:
@@ -178,7 +183,8 @@ class Admission:
     def _connections_limit(self) -> float:
         """Return the sessions per second that the connections allow. It is infinite unless they are full."""
         seconds = self._calls.arrivals * self.connections.seconds_per_booking()
-        return CONNECTIONS_SHARE * max(1.0, self._sessions) / seconds if seconds else math.inf
+        sessions = max(1.0, self._sessions - self._new_sessions, min(self._sessions, self._calls.arrivals))
+        return CONNECTIONS_SHARE * sessions / seconds if seconds else math.inf
 
     def _database_limit(self, now: float) -> float:
         """Return the sessions per second that the database allows. It is infinite before an overload."""

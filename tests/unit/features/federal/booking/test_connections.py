@@ -85,6 +85,13 @@ def test_excess_sessions_are_rejected_at_the_first_step_if_every_clinic_is_slow(
     assert outcomes["timeout"] == outcomes["outage"] == 0
 
 
+def test_first_rush_of_a_process_is_soon_limited_at_the_first_step(city):
+    city.seconds = defaultdict(lambda: SLOW)
+    [outcomes] = city.run(city.arrive(CITY, 1.5 * CAPACITY, 45, skip=15))
+    assert outcomes["confirmed"] > 0.75 * CAPACITY * 30
+    assert outcomes["busy"] < outcomes["rejected"] / 2
+
+
 def test_nobody_is_rejected_below_the_capacity_or_after_emias_has_recovered(city):
     city.seconds = defaultdict(lambda: SLOW)
     assert city.run(city.arrive(CITY, 0.5 * CAPACITY, 60))[0].keys() == {"confirmed"}

@@ -16,8 +16,8 @@ routes:
     en: ['Well-formed FER requests from outside `allow`, with no allowed one between them', Three requests]
     ru: ['Корректные запросы КУ ФЭР с адресов вне `allow`, между которыми не было разрешённых', Три запроса]
   '`fer-overload`':
-    en: ['New FER sessions that are rejected during an [overload](booking.md#overload). The incident ends within three minutes of the last rejection', 5 minutes]
-    ru: ['Новые сеансы КУ ФЭР, отклонённые из-за [перегрузки](booking.md#перегрузка). Инцидент завершается в течение трёх минут после последнего отказа', 5 минут]
+    en: ['FER sessions and bookings rejected during an [overload](booking.md#overload). The incident ends within three minutes of the last rejection', 5 minutes]
+    ru: ['Сеансы и записи КУ ФЭР, отклонённые из-за [перегрузки](booking.md#перегрузка). Инцидент завершается в течение трёх минут после последнего отказа', 5 минут]
   '`jobs`':
     en: ['One background job whose statements time out (`MM-STATE-TIMEOUT`). The log names it. The incident also ends after 30 minutes without a timeout', Three failures]
     ru: ['Фоновое задание, SQL-запросы которого завершаются по тайм-ауту (`MM-STATE-TIMEOUT`). Его имя указано в логе. Инцидент завершается и после 30 минут без тайм-аутов', Три ошибки]

@@ -55,6 +55,8 @@ LOST_AFTER_SECONDS: Final = 5.0
 """Seconds after a call's deadline before its process is presumed dead if there is still no outcome."""
 COMMIT_TIME_FRACTION: Final = 1 / 16
 """The fraction of the remaining response time that is reserved for storing the outcome."""
+MAX_CLINIC_TIME_FRACTION: Final = 3 / 4
+"""The most time that a clinic is expected to need, so that a booking with a free connection is still sent."""
 OUTCOME_POLL_SECONDS: Final = 0.1
 """Seconds between polls for the outcome of a call that another process is handling."""
 NOT_CONFIRMED: Final = "Запись не подтверждена"
@@ -178,7 +180,9 @@ class BookingHandler:
         the rest for a busy database, storing its outcome would take as long again.
         """
         seconds = hub.until - hub.since - waited_seconds
-        clinic_seconds = min(seconds / 2, self._connections.expected_seconds(turn.clinic))
+        clinic_seconds = min(
+            MAX_CLINIC_TIME_FRACTION * seconds, self._connections.expected_seconds(turn.clinic)
+        )
         return hub.since + waited_seconds + (seconds - clinic_seconds) / 2
 
     def _is_suspended(self, tx: Transaction) -> bool:

@@ -120,7 +120,7 @@ class Connections:
         slowest: dict[str, float] = {}
         for name, seconds in islice(reversed(self._completed), SHARED_SAMPLES):
             slowest[name] = max(seconds, slowest.get(name, 0.0))
-        own = self._clinics[clinic].durations if clinic in self._clinics else ()
+        own = self._clinics.get(clinic, _Clinic()).durations
         return max([0.0, *own, *sorted(slowest.values())[-2:-1]])
 
     def seconds_per_booking(self) -> float:
@@ -179,7 +179,7 @@ class Connections:
         if not self._clinics:
             self._completed.clear()
             self._full_at = -math.inf
-        clinic = self._clinics[name] = self._clinics.pop(name, None) or _Clinic()
+        clinic = self._clinics[name] = self._clinics.pop(name, _Clinic())
         clinic.seen_at = now
         return clinic
 

@@ -244,10 +244,9 @@ class FerEndpoint:
                 return stage, await self._cancel(request, call, stage)
             if not self._is_implemented(method):
                 raise _Reject("unsupported")
-            content = self._accept(result)
-            if isinstance(content, _Choice):
-                return stage, await self._book(request, call, content)
-            return stage, self._dialect.render(request, **content)
+            if isinstance(result, _Choice):
+                return stage, await self._book(request, call, result)
+            return stage, self._dialect.render(request, **self._accept(result))
         except _Forward:
             return stage, None
         except _Reject as rejection:

@@ -9,6 +9,8 @@ from medmost.domain.record import Fields
 
 CODINGS: Final = "speciality_codings"
 """The field with the codings of a schedule's specialty. Only a FHIR server has it."""
+POST: Final = "doctor_post"
+"""The field with the doctor's position from dictionary 11.1002, which a system's own mapping can add."""
 ROLE: Final = "role"
 """The system of the official positions that a schedule's doctor holds."""
 
@@ -48,4 +50,6 @@ def format_codings(codings: Iterable[tuple[str, str]]) -> str:
 def specialty_key(schedule: Fields) -> str:
     """Return a schedule's specialty as one text. It is the bare code if the schedule states no system."""
     label = " ".join(str(schedule.get("speciality_code") or schedule.get("speciality_name") or "").split())
-    return f"{label}\t{codings}" if (codings := schedule.get(CODINGS)) else label
+    post = schedule.get(POST)
+    codings = schedule.get(CODINGS) or format_codings([(ROLE, str(post))] if post else ())
+    return f"{label}\t{codings}" if codings else label

@@ -41,6 +41,7 @@ from support.e2e.guides import (
 )
 from support.e2e.processes import simulator_process
 from support.fakes.mixed_api import RESOURCES, TOKEN, MixedApi
+from support.fakes.plain_clinic import LISTS, PlainClinic
 from support.fakes.unusual_clinics import serving
 from support.paths import ROOT
 
@@ -69,6 +70,12 @@ done
 curl -sf http://127.0.0.1:8802/stand/export/visits > visits.jsonl
 """
 """The citizen's part of step 8, which the reader does in a browser."""
+REPLACE_KEYS = """
+import pathlib, sys, yaml
+file = pathlib.Path(sys.argv[1])
+file.write_text(yaml.safe_dump(yaml.safe_load(file.read_text()) | yaml.safe_load(sys.stdin), sort_keys=False))
+"""
+"""A program that plays the reader who edits a YAML file."""
 PREPARATIONS = {
     # A colleague approves the last proposal of these two pages, which restores the installation.
     "clinics": "trap 'USER=second medmost clinics connect others' EXIT",
@@ -97,8 +104,10 @@ def test_going_live_takes_at_most_20_commands_and_two_edits(lang: str, *, rest: 
     commands, text = walk_commands(lang, rest=rest), "".join(walk_steps(lang, rest=rest))
     names = [command.split()[1] for command in commands]
     assert len(commands) <= 20
+    assert names[:2] == (["system", "init"] if rest else ["init", "access"])
     assert "--route federal" in commands[names.index("init")]
     assert names.index("access") < names.index("backup") < names.index("stage") < names.index("audit")
+    assert text.index("systemctl enable --now medmost") < text.index("medmost backup")
     assert re.findall(r"`medmost [a-z][^`]*`", text) == []  # these would escape the count
     assert len(re.findall(r"```(?:toml|yaml|csv)", text)) <= 2
 
@@ -139,11 +148,14 @@ async def test_federal_rehearsal_ends_with_a_document_and_a_canceled_visit(tmp_p
     *steps, audit = ("".join(blocks) for blocks in rehearsal_steps())
     script = "".join([record_commands(tmp_path / "output.jsonl"), *steps, BOOK_AND_CANCEL, audit])
     assert script.count("medmost migrate\n") == 1
+    assert script.index("medmost run ") < script.index("medmost backup") < script.index("medmost stage")
+    script += "medmost stage show --json > stages.json\n"
     script = script.replace("medmost migrate\n", "medmost migrate && exit 9 || [ $? = 1 ]\n")
     await rehearse(script + "unset -f medmost\n", tmp_path, lang)
 
     stale = stale_examples(read_guide("going-live", lang), recorded_output(tmp_path / "output.jsonl"))
     assert not stale, "\n".join(stale)
+    assert [kind["stage"] for kind in saved(tmp_path, "stages").values()] == ["full"] * 8
     assert len(saved(tmp_path, "documents")["rows"]) == 1
     booking = saved(tmp_path, "booking")
     day, month, year, time = re.split("[. ]", booking["Начало приёма"])
@@ -175,6 +187,43 @@ async def test_rehearsal_connects_a_rest_api_that_lacks_data_types(tmp_path: Pat
         await rehearse(script, tmp_path, "en")
     channels = tomllib.loads((tmp_path / "live/systems.toml").read_text("utf-8"))["gosuslugi"]["channels"]
     assert {kind: channel for kind, channel in channels.items() if channel != "none"} == {"result": "remd"}
+
+
+@pytest.mark.timeout(600)
+async def test_rest_clinic_goes_live_from_saved_lists_with_two_edits(tmp_path: Path) -> None:
+    """The guide's example edits the system file, and `system try` prints the other edit."""
+    (start, configure, serve), *steps = rehearsal_steps()
+    draft, init, try_, confirm = shell_blocks(
+        "".join(step.partition("\n### ")[2] for step in walk_steps(rest=True))
+    )
+    (example,) = re.findall(r"```yaml\n(.*?)```", "".join(walk_steps(rest=True)), re.DOTALL)
+    (tmp_path / "example.yaml").write_text(example)
+    clinic = PlainClinic(tmp_path / "stand/citizen.toml")
+    async with serving(clinic) as url:
+        script = f"""
+        {start.replace(" --few-faults", " --only gosuslugi --few-faults")}
+        for name in {" ".join(LISTS)}; do
+          curl -sf -H 'Authorization: Bearer {TOKEN}' {url}/$name > $name.json
+        done
+        {draft.replace("openapi.yaml", "*.json")}
+        replace_keys() {{ python3 -c '{REPLACE_KEYS}' $1; }}
+        replace_keys live/systems/clinic.yaml < example.yaml
+        {init.replace("/etc/medmost", "live")}
+        {configure.splitlines()[1]} --set emias.base_url={url} --set emias.client_secret={TOKEN}
+        cd live
+        {try_.strip()} > ../tried.txt && exit 9
+        grep ^clinical_parts ../tried.txt | replace_keys systems/clinic/kinds/result.yaml
+        {try_}{confirm}
+        cd ..
+        """
+        *going_live, audit = ("".join(blocks) for blocks in steps)
+        script += "".join(
+            [serve, *going_live, BOOK_AND_CANCEL.partition("curl -sf http://127.0.0.1:8802")[0], audit]
+        )
+        await rehearse(script.replace("medmost migrate\n", "medmost migrate || [ $? = 1 ]\n"), tmp_path, "ru")
+    assert "tests[].norm" in (tmp_path / "tried.txt").read_text("utf-8")
+    assert len(saved(tmp_path, "documents")["rows"]) == 1
+    assert [visit["status"] for visit in clinic.tables["appointments"].values()] == ["active", "canceled"]
 
 
 def rehearsed_text(name: str, lang: str = "en") -> str:

@@ -255,8 +255,6 @@ async def test_the_draft_of_the_specification_reads_every_type(tmp_path):
             1,
             2,
         ]
-        policy = systems.folder / "systems" / "emias" / "kinds" / "policy.yaml"
-        policy.write_text(policy.read_text().replace("{at: policyType}", "null"))  # the API has no such field
         tried = (await command(systems, "system", "try", "emias", "--json", within=180)).json()
         assert [
             (step["kind"], step["why"]) for step in tried["steps"] if step["promised"] and not step["kept"]
@@ -272,4 +270,5 @@ async def test_the_draft_of_the_specification_reads_every_type(tmp_path):
         await succeed(systems, "mapping", "apply")
         failed = await command(systems, "system", "try", "emias", "--json", within=180)
         reasons = [step["why"] for step in failed.json()["steps"] if step["promised"] and not step["kept"]]
-        assert (failed.code, reasons) == (1, ["no record has status"])
+        invalid = "status: the member is not mapped × 3; status: a required field is missing × 3"
+        assert (failed.code, reasons) == (1, ["no record has status", invalid])

@@ -20,6 +20,7 @@ from aiohttp import web
 from tools.ports import free_port
 
 from support.fakes.mixed_api import MixedApi
+from support.fakes.plain_clinic import PlainClinic
 
 NAME = "medmost"
 PASSWORD = "clinic-password"
@@ -347,7 +348,9 @@ class Archive(Patients):
 
 
 @asynccontextmanager
-async def serving(clinic: Register | Cabinet | Journal | Archive | MixedApi) -> AsyncIterator[str]:
+async def serving(
+    clinic: Register | Cabinet | Journal | Archive | MixedApi | PlainClinic,
+) -> AsyncIterator[str]:
     """Serve a clinic on a free port and yield its URL."""
     app = web.Application()
     port = free_port()

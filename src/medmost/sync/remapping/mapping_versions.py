@@ -19,6 +19,8 @@ from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.sync.remapping import remap
 
 CODE = "MM-BRAKE-MAPPING"
+DRAFT = "system draft"
+"""The author of a first version that has unconfirmed guesses. Nothing was written with it."""
 
 
 def _restore_drift_state(tx: Transaction, context: Context) -> None:
@@ -49,10 +51,13 @@ def _record_versions(tx: Transaction, context: Context) -> list[str]:
     for kind in context.mappings:
         current = _current_version(context, kind, "approved", now)
         approved_version = approved.get(kind)
-        if approved_version is None:
-            mapping_versions.save(tx, current)
-            mapping_versions.set_remap_progress(tx, kind, current.hash, None)
-            initial_hashes[kind] = current.hash[:12]
+        if approved_version is None or approved_version.decided_by == DRAFT:
+            author = DRAFT if context.guesses else ""
+            mapping_versions.save(tx, _current_version(context, kind, "approved", now, author))
+            if approved_version is None:
+                mapping_versions.set_remap_progress(tx, kind, current.hash, None)
+            if approved_version is None or approved_version.hash != current.hash:
+                initial_hashes[kind] = current.hash[:12]
         elif approved_version.hash == current.hash:
             mapping_versions.retire(tx, kind, "waiting")
         elif remap.only_widens(approved_version.rule, current.rule):

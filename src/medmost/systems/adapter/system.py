@@ -23,7 +23,7 @@ from medmost.systems.adapter.paging.by_timestamp import TimestampPaginator
 from medmost.systems.adapter.paging.by_token import TokenPaginator
 from medmost.systems.adapter.paging.lists import PageReader
 from medmost.systems.adapter.paging.searches import search_results
-from medmost.systems.adapter.paths import path_reader
+from medmost.systems.adapter.paths import path_reader, sign_reader
 from medmost.systems.adapter.record import RecordForm, with_retained_cleared
 from medmost.systems.adapter.references import ReferenceExpander
 from medmost.systems.clock_skew import RemoteClock
@@ -349,8 +349,11 @@ class DeclarativeSystem:
         if (block := (self._parent or self).write_block) is not None:
             raise block.with_traceback(None)
         if self._system.for_kind(kind).read_only or (delete and not self._system.can_delete):
-            reason = _("The system file does not allow this change: make it in the system itself").ru
-            raise rejection_error(self.side, RemoteError("not_supported", reason))
+            raise self._not_allowed()
+
+    def _not_allowed(self) -> Refused:
+        reason = _("The system file does not allow this change: make it in the system itself").ru
+        return rejection_error(self.side, RemoteError("not_supported", reason))
 
     async def _with_ids(self, write: Write, until: float) -> Doc:
         """Return the document with resolved references. A visit's slot that does not exist is not free."""
@@ -374,6 +377,8 @@ class DeclarativeSystem:
             body = self._form.created(doc, write.origin)
         else:
             config = self._system.change
+            if config.when is not None and not sign_reader(config.when)(doc):
+                raise self._not_allowed()
             body = self._form.changed(doc, write.ref, write.expected)
         sent = body
         if (
@@ -534,6 +539,11 @@ class DeclarativeSystem:
             # The system has named the new ID, so a replica does not have the record yet.
             return msgspec.structs.replace(
                 observation, version=0, doc=write.doc, stamp=None, origin=write.origin, inferred=False
+            )
+        if self._system.change.method == "DELETE" and write.ref and (observation is None or observation.gone):
+            # The system cancels a record by deleting it.
+            return Observation(
+                side=self.side, kind=write.kind, ref=ref, version=write.expected + 1, doc=write.doc
             )
         if observation is None or observation.inferred:
             raise invalid_response_error(self.side, _("the record was not found after it was written"))

@@ -26,7 +26,7 @@ from medmost.features.records.pairs.service import pair_line
 from medmost.operations.progress import no_progress
 from medmost.store import settings
 from medmost.store.channels.citizen_reports import Topic
-from medmost.store.controls import connection_scans
+from medmost.store.controls import connection_scans, drift
 from medmost.store.records import pairs
 from medmost.store.records.pairs import PairRow
 from medmost.sync.remapping.channel_changes import verify_channels
@@ -242,3 +242,13 @@ async def test_commands_name_a_missing_signature_and_do_not_wait_for_it(tmp_path
         assert await asyncio.wait_for(env.engine.wait_until_idle(), 30)
         await sign_all(env, tmp_path)
         assert (await current_status(env.engine)).unsigned == 0
+
+
+async def test_changed_field_opens_no_task_if_its_records_are_never_sent(tmp_path: Path) -> None:
+    async with started(tmp_path, NONE) as env:
+        for kind in ("vaccination", "result", "policy"):
+            change = {"field": "status", "at": "status", "what": "renamed", "risk": "breaking"}
+            details = dict.fromkeys(("moved_to", "formats", "place"), "")
+            finding = drift.DriftRow(id=0, system="emias", kind=kind, found_at=1.0, **change, **details)
+            await env.database.write(partial(drift.find, finding=finding))
+        assert (await task_causes(env)).keys() == {("result", "drift"), ("policy", "drift")}

@@ -49,6 +49,11 @@ class SlotReferenceApi:
     async def __call__(self, request):
         table, _, id_ = urlsplit(request.url).path.strip("/").partition("/")
         rows = self.tables[table]
+        if request.method == "DELETE":
+            del rows[int(id_)]
+            return HttpResponse(204, {}, b"")
+        if id_ and int(id_) not in rows:
+            return HttpResponse(404, {"Date": "Thu, 24 Dec 2026 10:00:00 GMT"}, b"{}")
         if request.method != "GET":
             id_ = id_ or "1"
             rows[int(id_)] = orjson.loads(request.body)
@@ -113,3 +118,19 @@ async def test_a_single_value_is_ambiguous_even_if_only_one_match_is_cached(tmp_
 def test_an_inconsistent_definition_is_rejected(tmp_path, original, mistake):
     with pytest.raises(Fatal, match="MM-SYSTEM-RULE"):
         connected(tmp_path, FILE.replace(original, mistake), SlotReferenceApi())
+
+
+async def test_a_request_that_only_cancels_is_not_sent_for_another_change(tmp_path):
+    change = "change: {method: DELETE, guard: read, when: {status: cancelled}}\nread: {gone: [404]}"
+    system = connected(tmp_path, FILE.replace("change: {guard: read}", change), clinic := SlotReferenceApi())
+    clinic.tables["visits"][5] = {"slot_id": 1, "status": "booked"}
+    base = (await system.read("visit", "5")).doc
+
+    def update(**members):
+        return Write(kind="visit", ref="5", doc=base | members, base=base, expected=1, key="k", origin=None)
+
+    with pytest.raises(Refused, match="not_supported"):
+        await system.write(update(comment="Повторный приём"))
+    assert list(clinic.tables["visits"]) == [5]
+    canceled = await system.write(update(status="cancelled"))
+    assert (canceled.doc["status"], clinic.tables["visits"]) == ("cancelled", {})

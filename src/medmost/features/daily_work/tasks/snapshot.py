@@ -39,8 +39,14 @@ _latest: WeakKeyDictionary[Engine, TaskSnapshot] = WeakKeyDictionary()
 def take(tx: Transaction, engine: Engine) -> TaskSnapshot:
     """Group the tasks now. The task pages call this, so the menu agrees with them after an action."""
     now = engine.context.clock.now()
-    tasks = grouping.current(tx, engine.context.mappings, now)
     personal_kinds = [name for name in engine.context.mappings if engine.context.kind(name).personal]
+    unsent_kinds = {name for name in personal_kinds if engine.context.kind(name).channel == "none"}
+    tasks = [
+        task
+        for task in grouping.current(tx, engine.context.mappings, now)
+        # A held field delays nothing there (rule: unsent-records-are-quiet).
+        if not (task.key.cause in ("drift", "labels") and task.key.kind in unsent_kinds)
+    ]
     outdated = outdated_copies.count(tx, personal_kinds, now, is_reachable=engine.reachable[Side.GOSUSLUGI])
     item_count = outdated + sum(group.size for task in tasks for group in task.groups)
     expires_at = now + min(item_count // ITEMS_PER_SECOND, MAX_AGE_SECONDS)

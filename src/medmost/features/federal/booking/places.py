@@ -11,7 +11,7 @@ import msgspec
 
 from medmost.domain.errors import Refused
 from medmost.domain.record import Fields, Side
-from medmost.domain.specialties import CODINGS, specialty_key
+from medmost.domain.specialties import CODINGS, POST, specialty_key
 from medmost.domain.states import Presence
 from medmost.features.federal.booking.posts import Post, Posts, load_posts
 from medmost.store.channels import availability
@@ -118,7 +118,7 @@ def _doctor_in_visit(visit: Fields, schedules: Iterable[Fields]) -> Fields:
     by_specialty = {schedule.get("speciality_name"): schedule for schedule in schedules}
     specialty = visit.get("speciality_name")
     colleague = by_specialty.get(specialty, {}) if specialty else {}
-    codes = {name: colleague.get(name) for name in ("speciality_code", "speciality_name", CODINGS)}
+    codes = {name: colleague.get(name) for name in ("speciality_code", "speciality_name", CODINGS, POST)}
     return doctor | {"doctor_snils": visit["doctor_snils"]} | codes
 
 

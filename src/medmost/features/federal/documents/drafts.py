@@ -292,7 +292,7 @@ class DraftBuilder:
         if doc is None:
             raise _no_document_error(_("the patient is not linked, or the record was deleted"))
         reading = context.stored_form(row.pair, Side.EMIAS, context.mappings[kind].read(Side.EMIAS, doc))
-        record = _with_doctor_names(_empty_record(kind) | reading.fields | (sent_fields or {}))
+        record = with_doctor_names(_empty_record(kind) | reading.fields | (sent_fields or {}))
         created = self._time(created_at)
         registered = documents.registered_edition(tx, row.pair.id) if version > 1 else None
         edition = self.editions.get(signed_edition or "")
@@ -470,7 +470,7 @@ def _empty_record(kind: str) -> Fields:
     return dict.fromkeys(field.name for field in builtin.rule.fields) if builtin else {}
 
 
-def _with_doctor_names(record: Fields) -> Fields:
+def with_doctor_names(record: Fields) -> Fields:
     """Split the doctor's full name if the clinic's system has no separate fields for its parts."""
     match = _FULL_NAME.fullmatch(str(record.get("doctor_name") or "").strip())
     if match is None or any(record.get(name) for name in _DOCTOR_NAME_FIELDS):

@@ -70,6 +70,9 @@ def coverage_of(
             if rows and not present[field.name] and members.keys().isdisjoint((place.at, *place.also))
         ]
         suggestions = likely_members(absent, side, unmapped)
+        # A record without a closing date is active, so only a likelier member casts doubt on that path.
+        undated = {field.name for field, place in located if place.form == "not ended"} - suggestions.keys()
+        absent = [field for field in absent if field.name not in undated]
         for field, place in located:
             name = name_prefix + field.name
             suggestion = suggestions.get(field.name)

@@ -10,7 +10,7 @@ from typing import Any, Final
 from medmost.domain.record import Side
 from medmost.mapping.compiler import lens_of
 from medmost.mapping.drift.classify import formats_for, reads, source_paths
-from medmost.mapping.language import FieldRule, RowField
+from medmost.mapping.language import DataClass, FieldRule, RowField
 
 Members = dict[str, list[Any]]
 """The non-empty values at each path of a sample. A list is one value."""
@@ -38,8 +38,9 @@ _SYNONYMS: Final = {
     "cancel_reason": "cancellationreason",
     "status": "state",
     "full_name": "name",
-    "title": "name testname",
+    "title": "name testname studyname servicename panel panelname study",
     "taken_at": "collectedat sampledat",
+    "issued_at": "readyat completedat reportedat releasedat signedat resultdate",
     "infection": "disease",
     "vaccine": "vaccinename",
     "dose": "dosenumber",
@@ -47,7 +48,10 @@ _SYNONYMS: Final = {
     "low": "reflow refmin",
     "high": "refhigh refmax",
     "specimen": "material biomaterial",
-    "doctor_post": "doctorposition",
+    "doctor_name": "doctorfullname",
+    "doctor_post": "doctorposition doctorpositioncode doctorpostcode",
+    "speciality_name": "specialty specialtyname",
+    "access_label": "confidential isconfidential restricted isrestricted sensitive issensitive",
     "active": "isactive",
     "observations": "analytes indicators measurements values tests",
     "unit": "units",
@@ -125,6 +129,9 @@ def _score(field: RowField, side: Side, path: str, values: list[Any]) -> float:
     valid = [bool(reads(lens, value) or formats_for(field, side, value)) for value in values]
     if values and not field.codes and not any(valid):
         return 0.0
+    is_reference = bool(re.search(r"(Id|_id|ID)$", path))
+    if is_reference and lens.canon in ("text", "name") and field.data is DataClass.IDENTITY:
+        return 0.0  # the ID of a person is not their name
     section, __, last = path.rpartition(".")
     if {plain_name(last), plain_name(last + section), plain_name(path.partition(".")[2])} & names:
         return 1.0 + 1 / (2 + path.count("."))
@@ -132,5 +139,5 @@ def _score(field: RowField, side: Side, path: str, values: list[Any]) -> float:
     has_word_codes = field.codes and not any(str(value).isdigit() for value in values)
     has_enp = lens.canon == "policy" and any(re.fullmatch(r"\d{16}", str(value)) for value in values)
     is_distinctive = lens.canon in _DISTINCTIVE or has_word_codes or has_enp
-    is_evident = is_distinctive and valid and all(valid) and not re.search(r"(Id|_id|ID)$", path)
+    is_evident = is_distinctive and valid and all(valid) and not is_reference
     return similarity if similarity >= MIN_SIMILARITY else 0.1 + similarity / 2 if is_evident else 0.0

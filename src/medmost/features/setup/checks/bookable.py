@@ -11,8 +11,9 @@ from typing import Final
 
 from medmost.app import App
 from medmost.domain.errors import Fatal
+from medmost.domain.record import Fields
 from medmost.domain.rollout.stages import Stage
-from medmost.domain.specialties import ROLE, Specialty
+from medmost.domain.specialties import ROLE, Specialty, specialty_key
 from medmost.domain.states import PairState
 from medmost.features.federal.booking.clinics import Clinics, OfferedRecords
 from medmost.features.federal.booking.posts import OTHERS, Post, Posts, load_posts
@@ -108,6 +109,14 @@ def _check_schedules(tx: Transaction, app: App, posts: Posts) -> CheckFinding:
         todo=EMPTY if is_healthy else advice if not names else _MORE_LINES if posts.is_own else _NEW_FILE,
         lines=list(_missing_lines(posts, names, (offer.speciality for offer in offered))) if names else [],
     )
+
+
+def unlisted_specialties(posts: Posts, schedules: Iterable[Fields]) -> tuple[int, list[str]]:
+    """Return the number of specialties that have a position, and the lines of `post.csv` for the others."""
+    names = {specialty_key(fields): fields.get("speciality_name") for fields in schedules}
+    offered = [key for key in names if posts.get(key)]
+    unlisted = {key: name for key, name in names.items() if _obstacle(posts, key) is _NOT_LISTED}
+    return len(offered), list(_missing_lines(posts, unlisted, offered)) if unlisted else []
 
 
 def _obstacle(posts: Posts, key: str) -> Message | None:

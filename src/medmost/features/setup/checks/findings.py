@@ -66,8 +66,8 @@ ADVICE: Final[dict[str, Message]] = {
         "enable _history on the server, or mark records as entered-in-error instead of deleting them"
     ),
     "COVERAGE": _(
-        "a rare field may simply be unused; otherwise correct its path in the mapping, or set it to null if "
-        "the system has no such field (medmost system try)"
+        "a rare field may simply be unused; otherwise correct its path in the mapping, or, if the system has "
+        "no such field, write “- {name: FIELD, emias: null}” there (medmost system try)"
     ),
     "LABELS": _("if the clinic sets confidentiality labels, correct the field's path in the mapping"),
     "CYCLE": _(

@@ -19,6 +19,13 @@ def print_probe(result: SystemProbeResult) -> None:
         if kind in result.coverage:
             _print_coverage(result.coverage[kind])
         out.print()
+    if unfinished := [step for step in result.steps if step.broken or step.lines]:
+        print_localized(_("To correct. Each line replaces the one with the same name:"), style="bold")
+    for step in unfinished:
+        why = localized(Message(step.why_ru, step.why))
+        out.print(f"{'✗' if step.broken else '–'} {step.kind}: {localized(Message.of(step))}: {why}")
+        for line in step.lines:
+            out.print(line, soft_wrap=True)
 
 
 def _print_steps(steps: list[Step]) -> None:

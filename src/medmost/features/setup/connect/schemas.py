@@ -39,6 +39,7 @@ class Step(Struct, frozen=True):
     kind: str = ""
     requests: list[TracedRequest] = []
     explained: bool = False  # `why` states why the step does not count
+    lines: list[str] = []  # the corrections, each group after a comment that names its file
 
     @property
     def broken(self) -> bool:

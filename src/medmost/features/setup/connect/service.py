@@ -16,11 +16,13 @@ from medmost.domain.record import Side
 from medmost.domain.rollout.stages import Stage
 from medmost.features.common.service import append_journal_entry, resolve_kinds
 from medmost.features.rollout.mappings.coverage import coverage_of
+from medmost.features.setup.connect.readiness import Readiness
 from medmost.features.setup.connect.schemas import Step, SystemProbeResult, TrySystem
 from medmost.features.setup.connect.system_probe import PAGE_SIZE, SystemProbe
 from medmost.features.setup.connect.trace import Tracer
 from medmost.store.controls import stages
 from medmost.sync.inbound.linked_patients import LinkedPatients
+from medmost.systems.adapter.definition.language import SystemFile
 from medmost.systems.adapter.patients import DIRECTORY, FixedPatients, Patient
 from medmost.systems.adapter.record import metadata_paths
 from medmost.systems.channels import EXCHANGE, EXCHANGE_CHANNELS
@@ -116,8 +118,12 @@ async def _try_kind(app: App, request: TrySystem, kind: str, result: SystemProbe
                 *metadata_paths(definition.record),
                 *(reference.id for reference in definition.ids.values()),
             ]
-            result.coverage[kind] = coverage_of(mapping, side, (await probe.sample()).docs, metadata)
+            docs = (await probe.sample()).docs
+            result.coverage[kind] = coverage_of(mapping, side, docs, metadata)
             probe.check_required(result.coverage[kind])
+            if side is Side.EMIAS and (mapping.kind.channel != "none" or mapping.kind.is_policy):
+                readiness = Readiness(mapping, file, docs, shows_values=request.values)
+                probe.steps += readiness.steps(_federal_channels(app, file), app.config.folder)
             if request.write and kind == result.kind:
                 await probe.check_writes()
     finally:
@@ -125,6 +131,14 @@ async def _try_kind(app: App, request: TrySystem, kind: str, result: SystemProbe
         for system in (*regular.values(), *small.values()):
             await system.close()
     return True
+
+
+def _federal_channels(app: App, file: SystemFile) -> set[str]:
+    """Return the channels whose needs a system's own files must meet. A connector needs none."""
+    channels: set[str] = {mapping.kind.channel for mapping in app.context.mappings.values()}
+    if app.config.systems.gosuslugi.remd.documents != "medmost":
+        channels.discard("remd")
+    return set() if file.fhir or file.python else channels
 
 
 async def _sample_patients(app: App) -> list[Patient]:

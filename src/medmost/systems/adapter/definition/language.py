@@ -250,6 +250,7 @@ class Create(Write, frozen=True):
 
 class Change(Write, frozen=True):
     sends: Literal["whole record", "changed members"] = "whole record"
+    when: Sign | None = None  # the request only gives a record this state, so other changes are rejected
 
 
 class Bulk(FileSection, frozen=True):

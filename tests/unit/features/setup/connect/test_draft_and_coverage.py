@@ -107,7 +107,8 @@ def test_json_api_resource_type_is_not_the_type_of_an_organization(
     overlay = draft(tmp_path, "clinics.json", clinics).files[1].read_text()
     reading = validated(tmp_path)["organization"].read(Side.EMIAS, clinics["data"][0])
     assert reading.fields.get("type") == attributes.get("type")
-    assert "# GUESS:" in next(line for line in overlay.splitlines() if "{name: type," in line)
+    line = next(line for line in overlay.splitlines() if "{name: type," in line)
+    assert ("# GUESS:" if attributes else "emias: null") in line
 
 
 def test_json_api_relationships_become_references(tmp_path: Path) -> None:

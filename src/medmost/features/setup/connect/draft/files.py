@@ -8,17 +8,19 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from medmost.domain.errors import Fatal
-from medmost.domain.record import Side
+from medmost.domain.record import POLICY, Side
+from medmost.domain.specialties import POST
 from medmost.features.rollout.mappings.members import Members, likely_members, rows_in
 from medmost.features.setup.connect.draft import vocabulary
 from medmost.features.setup.connect.draft.api_description import Api, draft_error, read_api
 from medmost.features.setup.connect.draft.marked_yaml import UNKNOWN, Guess, marked_yaml
-from medmost.features.setup.connect.draft.overlays import draft_overlay
+from medmost.features.setup.connect.draft.overlays import draft_overlay, drafted_codes
 from medmost.features.setup.connect.draft.relations import (
     Drafted,
     doctor_matches,
     draft_depends,
     draft_ids,
+    slot_copies,
     status_signs,
 )
 from medmost.features.setup.connect.draft.shared_settings import extract_shared
@@ -122,7 +124,7 @@ def _draft_kinds(api: Api) -> tuple[dict[str, Drafted], dict[str, Any], dict[str
         signs = {} if "status" in matches else status_signs(kind, resource)
         if signs:
             matches["status"] = "medmost.status"
-        constants = _constants(kind, resource, matches)
+        constants = _constants(kind, resource, matches, drafted.get("organization"))
         matches |= {name: f"medmost.{name}" for name in constants}
         drafted[kind] = Drafted(resource, matches)
         lists = [path for path in matches.values() if rows_in(members.get(path, ()))]
@@ -135,16 +137,23 @@ def _draft_kinds(api: Api) -> tuple[dict[str, Drafted], dict[str, Any], dict[str
         if signs:
             keys["signs"] = Guess({"status": signs}, _("matched by name or format"))
             members["medmost.status"] = list(signs)
-        keys |= {"constants": Guess(constants, _("matched by name or format"))} if constants else {}
+        keys |= {"constants": Guess(constants, _("every record has these values"))} if constants else {}
+        if "change" in keys and resource.only_cancels:
+            keys["change"].value["when"] = _cancellation(rule, members, matches.get("status", UNKNOWN))
         if depends := draft_depends(api, resource, lists, ids):
             keys["depends"] = Guess(depends, _("the collections whose changes also change this record"))
         can_search = "create" in keys and "find" not in keys and patient_id and "patient" in ids
         if can_search and (search := resource.search_by_patient(kind, patient_id or "")):
             keys["find"] = Guess(search, _("the search that prevents duplicates"))
-        ignored = [path for path in references if path] + vocabulary.bookkeeping(members)
-        ignored += [path for path in resource.embedded_references if path not in ignored]
         overlays[kind] = draft_overlay(
-            rule, members, matches, ignored=ignored, is_complete=not resource.listing.is_saved
+            rule,
+            _with_matched(members, resource.members | _referenced_values(ids, drafted), matches),
+            matches,
+            ignored=_ignored(
+                resource, members, [*references, *(path for sign in signs.values() for path in sign)]
+            ),
+            copies=slot_copies(ids, matches),
+            is_complete=not resource.listing.is_saved,
         )
         if "change" in keys and not ("create" in keys and ("find" in keys or resource.per_patient)):
             note = _("to create records in this system, define `create` and `find.key`, and delete this line")
@@ -154,10 +163,51 @@ def _draft_kinds(api: Api) -> tuple[dict[str, Drafted], dict[str, Any], dict[str
     return drafted, kinds, overlays
 
 
-def _constants(kind: str, resource: Resource, matches: dict[str, str]) -> dict[str, str]:
-    """Return the values that the name of a list implies for its records."""
-    is_laboratory = kind == "result" and vocabulary.named(vocabulary.LABORATORY, [resource.name])
-    return {"category": "LAB"} if is_laboratory and "category" not in matches else {}
+def _ignored(resource: Resource, members: Members, read: Sequence[str | None]) -> list[str]:
+    """Return the members that need no field. `read` has those that the system file reads."""
+    return [
+        *dict.fromkeys([*filter(None, read), *vocabulary.bookkeeping(members), *resource.embedded_references])
+    ]
+
+
+def _with_matched(members: Members, others: Members, matches: dict[str, str]) -> Members:
+    return members | {path: others[path] for path in matches.values() if path in others}
+
+
+def _referenced_values(ids: dict[str, Any], drafted: dict[str, Drafted]) -> Members:
+    """Return the samples of the values that `ids` provides, which reveal their formats."""
+    members = {resource.name: resource.members for resource, __ in drafted.values()}
+    return {
+        f"medmost.{name}.{member}": members[entry["of"]].get(path, [])
+        for name, entry in ids.items()
+        if isinstance(entry["shows"], dict)
+        for member, path in entry["shows"].items()
+    }
+
+
+def _cancellation(rule: KindRule, members: Members, path: str) -> dict[str, Any]:
+    """Return the condition for a visit that medmost cancels or withdraws."""
+    status = next(field for field in rule.fields if field.name == "status")
+    codes = drafted_codes(status, path, members.get(path, []))
+    forms = [codes.get(code, status.codes[code].wire(Side.EMIAS)[0]) for code in ("cancelled", "rejected")]
+    return {path: [form["writes"] if isinstance(form, dict) else form for form in forms]}
+
+
+def _constants(
+    kind: str, resource: Resource, matches: dict[str, str], clinics: Drafted | None
+) -> dict[str, str]:
+    """Return the values that the records lack, and that their list's name or the only clinic implies."""
+    constants = {}
+    if kind == "result" and vocabulary.named(vocabulary.LABORATORY, [resource.name]):
+        constants["category"] = "LAB"
+    if kind == POLICY:
+        constants["status"] = "ACTIVE"
+    if kind in ("schedule", "visit", "result") and clinics and len(clinics.resource.rows) == 1:
+        oids = clinics.resource.members.get(clinics.matches.get("oid", ""), [])
+        is_known = clinics.resource.listing.is_saved and oids and re.fullmatch(r"[\d.]+", str(oids[0]))
+        if is_known or kind != "result":  # only a result is valid without a clinic
+            constants["organization_oid"] = str(oids[0]) if is_known else UNKNOWN
+    return {name: value for name, value in constants.items() if name not in matches}
 
 
 def _matches(
@@ -179,4 +229,10 @@ def _matches(
     for field in fields:
         if field.name in others and others[field.name] not in matches.values():
             matches.setdefault(field.name, others[field.name])
+    if rule.kind == "schedule" and POST in others:
+        matches = {name: path for name, path in matches.items() if path != others[POST]} | {
+            POST: others[POST]
+        }
+    if rule.kind == "schedule" and matches.keys() & {POST, "speciality_name"}:
+        matches.pop("speciality_code", None)  # the built-in positions would take it for a code of EMIAS
     return matches

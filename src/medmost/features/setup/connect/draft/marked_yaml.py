@@ -20,6 +20,10 @@ class Guess(NamedTuple):
     note: Message
 
 
+class Block(list[Any]):
+    """A list that is written with one item per line, so that each item is easy to replace."""
+
+
 def marked_yaml(header: Message, keys: dict[str, Any], lang: str) -> str:
     comments = [f"# {line}" for line in header.text(lang).splitlines()]
     return "\n".join([*comments, *_lines(keys, lang), ""])
@@ -34,20 +38,20 @@ def _lines(node: dict[str, Any] | list[Any], lang: str) -> Iterator[str]:
     for label, value in items:
         if isinstance(value, Guess):
             note = "".join(filter(str.isprintable, value.note.text(lang)))
-            yield f"{label} {_inline(value.value)}  {MARK} {note}"
+            yield f"{label} {inline_yaml(value.value)}  {MARK} {note}"
         elif _has_guess(value):
             yield label
             yield from (f"  {line}" for line in _lines(value, lang))
         else:
-            yield f"{label} {_inline(value)}"
+            yield f"{label} {inline_yaml(value)}"
 
 
 def _has_guess(value: Any) -> bool:
     children = value.values() if isinstance(value, dict) else value if isinstance(value, list) else ()
-    return isinstance(value, Guess) or any(map(_has_guess, children))
+    return isinstance(value, Guess | Block) or any(map(_has_guess, children))
 
 
-def _inline(value: Any) -> str:
+def inline_yaml(value: Any) -> str:
     text: str = yaml.safe_dump(
         [value], default_flow_style=True, allow_unicode=True, sort_keys=False, width=math.inf
     )

@@ -6,6 +6,7 @@ import re
 from typing import Any, Final, NamedTuple
 
 from medmost.domain.record import POLICY
+from medmost.domain.specialties import POST
 from medmost.features.rollout.mappings.members import plain_name, rows_in
 from medmost.features.setup.connect.draft import vocabulary as names
 from medmost.features.setup.connect.draft.api_description import Api, sampled_members
@@ -21,10 +22,11 @@ _REFERENCES: Final = {
 """The kind that each reference leads to, and the names of its member."""
 _DOCTOR_FIELDS: Final = {
     "doctor_snils": "snils",
-    "doctor_last_name": "lastname surname family",
+    "doctor_last_name": "lastname surname family fullname fio doctor(full)?name name",
     "doctor_first_name": "firstname given(name)?",
     "doctor_patronymic": "patronymic middlename",
     "speciality_name": "speciali?ty(name)?",
+    POST: "(doctor)?(position|post)(code|nsi|nsicode)? nsi(position|post)(code)?",
 }
 _STATUS_FLAGS: Final = {
     "slot": (("(is)?(booked|busy|taken)", "busy", "free"), ("(is)?(free|available)", "free", "busy")),
@@ -50,6 +52,8 @@ def reference_in(resource: Resource, name: str) -> str | None:
 def doctor_matches(resource: Resource) -> dict[str, str]:
     """Return the fields of a schedule that a doctor's record has under shorter names."""
     paths = {field: named(patterns, resource.members) for field, patterns in _DOCTOR_FIELDS.items()}
+    if not all(str(value).isdigit() for value in resource.members.get(paths[POST] or "", ())):
+        del paths[POST]  # the title of a position, or the clinic's own code
     return {field: path for field, path in paths.items() if path is not None}
 
 
@@ -68,7 +72,9 @@ def draft_ids(
     ids: dict[str, Any] = {}
     fields: dict[str, str] = {}
     sources: dict[str | None, Resource] = {None: resource}  # by the reference that leads to it
-    for name in ("slot", "doctor", "clinic") if kind == "visit" else ("clinic",):
+    for name in {"visit": ("slot", "doctor", "clinic"), "result": ("doctor", "clinic")}.get(
+        kind, ("clinic",)
+    ):
         target = drafted.get(_REFERENCES[name][0])
         found = [
             (through, path) for through, source in sources.items() if (path := reference_in(source, name))
@@ -89,6 +95,9 @@ def draft_ids(
             entry["shows"] = {member: target.matches[field] for member, field in shown.items()} or UNKNOWN
             entry |= {"match": [member for member in shown if member != "end"]} if shown else {}
             fields |= {field: f"medmost.slot.{member}" for member, field in shown.items()}
+        elif name == "doctor" and kind == "result":
+            entry["shows"] = _signer_paths(target.matches) or UNKNOWN
+            fields |= {f"doctor_{part}": f"medmost.doctor.{part}" for part in _signer_paths(target.matches)}
         elif name == "doctor":
             entry["shows"] = target.matches.get("doctor_snils", UNKNOWN)
             fields |= {"doctor_snils": "medmost.doctor"} | ({} if through else {"schedule_id": path})
@@ -101,6 +110,23 @@ def draft_ids(
     if kind == "slot" and (doctor := reference_in(resource, "doctor")):
         fields["schedule_id"] = doctor
     return ids, fields
+
+
+def _signer_paths(matches: dict[str, str]) -> dict[str, str]:
+    """Return the paths of the values that a document needs in a doctor's record."""
+    paths = {
+        name.removeprefix("doctor_"): path for name, path in matches.items() if name.startswith("doctor_")
+    }
+    if "last_name" in paths and "first_name" not in paths:
+        paths["name"] = paths.pop("last_name")
+    return paths
+
+
+def slot_copies(ids: dict[str, Any], matches: dict[str, str]) -> dict[str, str]:
+    """Return the paths that select a booking's slot, for the fields that are read from the visit itself."""
+    fields = {"start": "starts_at", "schedule": "schedule_id"}
+    paths = {fields[member]: f"medmost.slot.{member}" for member in ids.get("slot", {}).get("match", ())}
+    return {name: path for name, path in paths.items() if matches.get(name, path) != path}
 
 
 def _names_doctor_itself(resource: Resource, reference: str) -> bool:

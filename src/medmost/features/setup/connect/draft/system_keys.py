@@ -99,7 +99,8 @@ class Resource:
         return min(matches, key=lambda endpoint: len(endpoint.path), default=None)
 
     def _address(self, endpoint: Endpoint) -> str:
-        path = re.sub(r"\{patient_id\}([^/]*/?)$", r"{id}\1", _VARIABLE.sub("{patient_id}", endpoint.path))
+        path = _VARIABLE.sub("{patient_id}", endpoint.path)
+        path = re.sub(r"\{patient_id\}([^/]*(/cancel)?/?)$", r"{id}\1", path)
         return path.replace(self._records, "{records}", 1) if path.startswith(self._records) else path
 
     def keys(self, *, writable: bool, embedded: Sequence[str] = ()) -> dict[str, Any]:
@@ -120,10 +121,30 @@ class Resource:
         keys["read"] = (
             Guess(read, _("how one record is read")) if self.deleted else Guess(read | {"gone": [404]}, note)
         )
-        if writable and (change := self._endpoint(["PUT", "PATCH"], by_id=True)):
+        if writable and (change := self._change()):
             return keys | dict(self._writes(change))
+        if writable and self.listing.is_saved and kind_named(self.name) == "visit":
+            change_request = {"method": "PATCH", "at": "{records}/{id}", "sends": "changed members"}
+            note = _("the request that cancels a visit; if it can do nothing else, add `when`")
+            return keys | {
+                "create": Guess({"method": "POST", "at": "{records}"}, _("the request that books a visit")),
+                "change": Guess(change_request | {"guard": "read"}, note),
+            }
         note = _("no update request was found, so changes at Gosuslugi are overwritten")
         return keys | {"read_only": Guess(True, note) if writable else True}
+
+    def _change(self) -> Endpoint | None:
+        """Return the request that updates a record. For a visit, it must at least cancel it."""
+        update = self._endpoint(["PUT", "PATCH"], by_id=True)
+        if kind_named(self.name) != "visit":
+            return update
+        cancel = next((each for each in self._related if names.CANCEL.search(each.path)), None)
+        return cancel or update or self._endpoint(["DELETE"], by_id=True)
+
+    @property
+    def only_cancels(self) -> bool:
+        change = self._change()
+        return change is not None and (change.method == "DELETE" or bool(names.CANCEL.search(change.path)))
 
     def _wrapper(self, body: Any) -> str | None:
         """Return the path of the object that has the most members of a record, unless it is the body."""
@@ -229,8 +250,8 @@ class Resource:
         return {name: text for name, text in options.items() if name in self._parameters}
 
     def search_by_patient(self, kind: str, patient_id: str) -> dict[str, Any] | None:
-        """Return a `find.key` that filters the list by the patient's ID, if the list can do that."""
-        name = named(names.PATIENT_ID, self._parameters)
+        """Return a `find.key` that filters the list by the patient's ID, if the list may do that."""
+        name = patient_id if self.listing.is_saved else named(names.PATIENT_ID, self._parameters)
         text = f"{{{patient_id}}}"
         if "$filter" in self._parameters:
             name = "$filter"
@@ -253,7 +274,7 @@ class Resource:
                 request["ask"] = {parameter: "{version}"}
             if key != "create" and "{version}" not in str(request):
                 request["guard"] = "read"
-            if endpoint.method == "PATCH":
+            if endpoint.method == "PATCH" or (key == "change" and self.only_cancels):
                 request["sends"] = "changed members"
             for name in reversed(wrapper.split(".")) if (wrapper := self._wrapper(endpoint.body)) else ():
                 request["body"] = {name: request.get("body", "{record}")}

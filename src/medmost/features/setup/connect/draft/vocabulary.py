@@ -52,20 +52,24 @@ EXPAND: Final = "expand include embed populate with"
 LOGIN: Final = "(auth|obtain|api)?token(auth)? (log|sign)in auth(enticate)? sessions? jwt"
 ITEMS: Final = "items data results rows content records entries value list"
 CODES: Final = {
-    "male": "m man",
-    "female": "f w woman",
-    "booked": "scheduled planned confirmed",
+    "male": "m man м муж мужской",
+    "female": "f w woman ж жен женский",
+    "booked": "scheduled planned confirmed active",
     "arrived": "checkedin",
     "fulfilled": "completed? done finished",
     "noshow": "missed",
     "cancelled": "canceled",
     "closed": "inactive",
     "free": "available",
-    "final": "ready completed?",
-    "preliminary": "draft",
+    "busy": "booked taken",
+    "final": "ready completed? done signed corrected amended",
+    "preliminary": "draft pending inprogress",
+    "laboratory": "lab",
 }
-CORRECTED: Final = "corrected amended"
-"""Other statuses of a final result."""
+RESTRICTED: Final = "(is)?(confidential|restricted|sensitive)"
+"""The names of a flag that keeps a record from the patient."""
+CANCEL: Final = re.compile(r"/cancel/?$")
+"""The end of the URL of a request that cancels a record."""
 
 
 def named(patterns: str, paths: Iterable[str], *, nested: bool = False) -> str | None:
@@ -87,7 +91,7 @@ def collection_of(path: str) -> str | None:
     """Return the segment of a URL that names a known kind, ignoring IDs and verbs after it."""
     names = [
         name
-        for name in re.split(r"[/:]", _KEY.sub("/", path))
+        for name in re.split(r"[/:]", _KEY.sub("/", CANCEL.sub("", path)))
         if name and "{" not in name and not named(LIST_VERBS, [name])
     ]
     return names[-1] if names and kind_named(names[-1]) else None

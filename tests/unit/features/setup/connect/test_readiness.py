@@ -1,0 +1,135 @@
+"""A drafted REST clinic can book and cancel, and `system try` prints working lines for what it lacks."""
+
+from __future__ import annotations
+
+import json
+import re
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from medmost.config.system_files import kind_folders, systems_in, validate_definitions
+from medmost.domain.record import Side
+from medmost.domain.specialties import specialty_key
+from medmost.features.federal.booking.directory import _doctor_names
+from medmost.features.federal.booking.posts import load_posts
+from medmost.features.rollout.mappings.coverage import coverage_of
+from medmost.features.setup.connect.draft.files import write_draft
+from medmost.features.setup.connect.readiness import Readiness
+from medmost.features.setup.connect.schemas import Step
+from medmost.mapping import load_mappings
+from medmost.mapping.compiler import KindMapping
+from medmost.systems.adapter.id_lookups import _comparable
+from support.fakes.plain_clinic import CITIZEN, CLINIC_OID, LISTS, PlainClinic
+
+Row = dict[str, Any]
+
+
+def drafted(folder: Path, **changes: Row) -> dict[str, Row]:
+    """Draft the files from one row of each list, and return those rows."""
+    tables = PlainClinic().tables
+    rows = {name: tables[name][1] | changes.get(name.replace("-", "_"), {}) for name in LISTS}
+    for name, row in rows.items():
+        (folder / f"{name}.json").write_text(json.dumps([row]))
+    write_draft([folder], folder, "emias", "en")
+    return rows
+
+
+def mapping_of(folder: Path, kind: str) -> KindMapping:
+    mappings = load_mappings(kind_folders(folder, systems_in(folder)))
+    validate_definitions(systems_in(folder), mappings)
+    return mappings[kind]
+
+
+def failures(folder: Path, kind: str, *docs: Row) -> list[Step]:
+    readiness = Readiness(mapping_of(folder, kind), systems_in(folder)[Side.EMIAS], docs, shows_values=False)
+    return [step for step in readiness.steps({"remd", "fer"}, folder) if step.broken]
+
+
+def replace_in(file: Path, pattern: str, line: str) -> None:
+    text, count = re.subn(f"(?m)^{pattern}.*", lambda _: line, file.read_text())
+    assert count == 1
+    file.write_text(text)
+
+
+def test_one_run_lists_every_line_that_a_result_lacks(tmp_path: Path) -> None:
+    doctor = {"snils": "08765430300", "name": "Зверев Артём Дмитриевич"}
+    added = {"patient": CITIZEN["policy_number"], "clinic": CLINIC_OID, "category": "LAB", "doctor": doctor}
+    result = drafted(tmp_path)["lab-results"] | {"medmost": added, "confidential": "Секрет", "job": 35}
+    invalid, incomplete = failures(tmp_path, "result", result)
+    assert "Секрет" not in repr(invalid)
+    assert incomplete.why == "no record has doctor_post"
+    overlay = tmp_path / "systems/emias/kinds/result.yaml"
+    __, parts, label = invalid.lines
+    replace_in(overlay, "clinical_parts", parts)
+    replace_in(overlay, "  - {name: access_label", label.replace("emias: false", "emias: Секрет"))
+    replace_in(overlay, "  - {name: doctor_post", incomplete.lines[1].replace("TODO", "job, as: code"))
+    assert failures(tmp_path, "result", result) == []
+
+
+def test_visit_with_its_own_time_and_doctor_still_books_its_slot(tmp_path: Path) -> None:
+    visit = drafted(tmp_path, appointments={"doctor_id": 1, "start": "2026-11-23T10:00:00"})["appointments"]
+    fields = {"starts_at": "2026-11-24T09:00:00+03:00", "schedule_id": "1"}
+    assert mapping_of(tmp_path, "visit").write(Side.EMIAS, fields, None) == {
+        "start": "2026-11-24T09:00:00",
+        "doctor_id": 1,
+        "medmost": {"slot": {"start": "2026-11-24T09:00:00", "schedule": 1}},
+    }
+    overlay = tmp_path / "systems/emias/kinds/visit.yaml"
+    overlay.write_text(re.sub(r", copies: \[.*?\]", "", overlay.read_text()))
+    assert "would not send" in failures(tmp_path, "visit", visit)[-1].why
+
+
+def test_request_that_only_cancels_needs_its_condition(tmp_path: Path) -> None:
+    drafted(tmp_path)
+    change = "change: {method: POST, at: '{records}/{id}/cancel', guard: read}"
+    replace_in(tmp_path / "systems/emias.yaml", "change:", change)
+    assert failures(tmp_path, "visit")[0].lines[1] == "    change: {when: {status: cancelled}}"
+
+
+@pytest.mark.parametrize(("path", "method"), [("/visits/{id}/cancel", "post"), ("/visits/{id}", "delete")])
+def test_specification_without_an_update_can_cancel(tmp_path: Path, path: str, method: str) -> None:
+    status = {"enum": ["booked", "canceled"]}
+    row = {"properties": {"id": {}, "updated_at": {}, "patient_id": {}, "status": status}}
+    listing = {
+        "parameters": [{"name": name, "in": "query"} for name in ("patient_id", "since")],
+        "responses": {"200": {"schema": {"items": row}}},
+    }
+    write = {"responses": {}}
+    paths = {"/patients": {"get": listing}, "/visits": {"get": listing, "post": write}, path: {method: write}}
+    (tmp_path / "api.json").write_text(json.dumps({"swagger": "2.0", "paths": paths}))
+    write_draft([tmp_path / "api.json"], tmp_path, "emias", "en")
+    change = systems_in(tmp_path)[Side.EMIAS].for_kind("visit").change
+    assert (change.method, change.at) == (method.upper(), path.replace("/visits", "{records}"))
+    assert change.when == {"status": ("canceled", "rejected")}
+    assert failures(tmp_path, "visit") == []
+
+
+def test_doctor_is_offered_by_position_instead_of_a_local_specialty_code(tmp_path: Path) -> None:
+    doctor = drafted(tmp_path, doctors={"speciality_code": 11})["doctors"] | {
+        "medmost": {"clinic": CLINIC_OID}
+    }
+    fields = mapping_of(tmp_path, "schedule").read(Side.EMIAS, doctor).fields
+    assert load_posts().id_of(specialty_key(fields)) == "110"
+    assert _doctor_names(fields) == ["Зверев", "Артём", "Дмитриевич"]
+    (step,) = failures(tmp_path, "schedule", doctor | {"position_code": None})
+    assert step.lines[-1] == ",,Терапевт,Терапевт,,,"
+
+
+def test_organization_without_a_closing_date_lacks_no_field(tmp_path: Path) -> None:
+    clinic = drafted(tmp_path)["clinics"]
+    coverage = coverage_of(mapping_of(tmp_path, "organization"), Side.EMIAS, [clinic])
+    assert [field.field for field in coverage.fields if field.absent] == []
+
+
+@pytest.mark.parametrize(
+    ("stored", "wanted"),
+    [
+        ("087-654-303 00", "08765430300"),
+        ("7756 4108 3412 3459", "7756410834123459"),
+        ("2026-11-23 10:00:00", "2026-11-23T07:00:00Z"),
+    ],
+)
+def test_reference_is_found_in_any_notation(stored: str, wanted: str) -> None:
+    assert _comparable(stored) == _comparable(wanted)

@@ -68,6 +68,8 @@ class PlainClinic:
 
     def store(self, name: str, row: Row) -> Row:
         row = {"id": len(self.tables[name]) + 1} | row | {"updated_at": datetime.now(UTC).isoformat()}
+        if name == "appointments":
+            row |= {key: self.tables["slots"][row["slot_id"]][key] for key in ("doctor_id", "start")}
         self.tables[name][row["id"]] = row
         return row
 

@@ -192,7 +192,7 @@ class Readiness:
     def _booked_members(self) -> set[str]:
         """Return the paths that a new booking has after its references are resolved."""
         places = [field.location(SIDE) for field in self._mapping.rule.fields if field.name in _BOOKED_FIELDS]
-        paths = {item.at for place in places if place for item in (place, *place.copies)}
+        paths = {at for place in places if place for at in (place.at, *(copy.at for copy in place.copies))}
         references = {path.split(".")[1] for path in paths if path.startswith(f"{ADDED}.")}
         return paths | {config.id for name, config in self._file.ids.items() if name in references}
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from contextlib import aclosing
 from datetime import datetime, timedelta
 from pathlib import Path
@@ -137,7 +138,8 @@ async def safety_stop(shifts: Shifts) -> None:
     page = await shifts.sign_in("operator")
     await page.goto(f"{shifts.server.url}/")
     await expect(page.locator("[data-figure=outdated] .bad")).to_have_text("8")
-    await expect(page.locator("[data-figure=review] .bad")).to_have_text("1")
+    await expect(page.locator("[data-figure=review] .bad")).to_have_text("2")
+    await expect(page.locator("[data-figure=review] .note")).to_contain_text(re.compile("(role|роли): 1"))
     await page.goto(f"{shifts.server.url}/tasks")
     await expect(page.locator("[data-open-tasks]")).to_have_text("1")
     await check_accessibility(page)

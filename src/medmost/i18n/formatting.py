@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections import Counter
 from collections.abc import Mapping, Sequence
 from datetime import UTC, datetime
 from difflib import SequenceMatcher
@@ -154,6 +155,16 @@ def compared(value: Any, other: Any) -> list[DiffFragment]:
     first, second = sorted((a.casefold(), b.casefold()))
     is_related = SequenceMatcher(None, first, second, autojunk=False).ratio() >= MIN_DIFF_SIMILARITY
     return pieces if is_related or not a or subtle_differences(pieces) else [(a, True)]
+
+
+def compared_whole(value: str, other: str) -> list[DiffFragment]:
+    """Mark a value that differs from `other` as a whole. In a list, mark each row that `other` lacks."""
+    rows = value.splitlines()
+    other_rows = other.splitlines()
+    if value == other or sorted(rows) == sorted(other_rows):
+        return [(value, value != other)] if value else []
+    unmatched = Counter(rows) - Counter(other_rows)
+    return [(line, row in unmatched) for row, line in zip(rows, value.splitlines(keepends=True), strict=True)]
 
 
 def subtle_differences(parts: Sequence[DiffFragment]) -> list[str]:

@@ -23,6 +23,10 @@ from medmost.i18n.names import Lang, Titles, system_name
 _WRITE_RESULT: Final = re.compile(r"(?P<side>\w+) (?P<op>create|put|delete) (?P<what>\w+)")
 _PAIR_SUMMARY: Final = re.compile(r"(?P<state>\w+) g(?P<g>-?\d+) e(?P<e>-?\d+)")
 _BLOCKED_STATES: Final = ("invalid", "ambiguous", "quarantined", "refused", "conflict")
+_WRITE_TONES: Final = {
+    "ok": "delivered",
+    **dict.fromkeys(("nothing", "other", "refused", "twin", "wait"), "failed"),
+}
 _HIDDEN_KEYS: Final = ("pairs", "side", "read", "new", "conflict")
 _UNASSIGNED_KEYS: Final = ("incident", "links")
 """Details that can belong to any of an entry's pairs."""
@@ -44,7 +48,7 @@ class HistoryStep(msgspec.Struct, frozen=True, kw_only=True):
     """One journal entry in a record's history.
 
     Attributes:
-        tone: The display style: `delivered`, `manual`, `blocked` or empty.
+        tone: The display style: `delivered`, `manual`, `blocked`, `failed` or empty.
         correlation_id: The ID shared by all steps of the change.
     """
 
@@ -115,16 +119,18 @@ def _own_outcome(entry: Mapping[str, Any], counts: Mapping[str, int], pair: str)
     return next(iter(counts)) if had_request and len(counts) == 1 else None
 
 
-def _own_action(entry: Mapping[str, Any], pair: str, lang: Lang) -> tuple[str, bool]:
-    """Return the description of an entry for one of its pairs, and whether that pair's write succeeded."""
+def _own_action(entry: Mapping[str, Any], pair: str, lang: Lang) -> tuple[str, str]:
+    """Return the description of an entry for one of its pairs, and the tone of that pair's write."""
     counts = _request_counts(entry)
     if counts is None:
-        return action_name(entry, lang), False
+        return action_name(entry, lang), ""
     outcome = _own_outcome(entry, counts, pair)
     if not outcome:
         labels = _UNKNOWN_REQUEST_LABELS if outcome is None else _NO_REQUEST_LABELS
-        return labels[lang][entry["act"]], False
-    return action_name({**entry, "answers": [outcome]}, lang), outcome.endswith(" ok")
+        return labels[lang][entry["act"]], ""
+    return action_name({**entry, "answers": [outcome]}, lang), _WRITE_TONES.get(
+        outcome.rpartition(" ")[2], ""
+    )
 
 
 def _own_details(entry: Mapping[str, Any], lang: Lang, field_name: FieldName) -> list[tuple[str, str]]:
@@ -147,16 +153,14 @@ def _step(
         entry = {**entry, "fields": fields}
     summary = _PAIR_SUMMARY.match(str(entry.get("pairs", {}).get(pair, "")))
     state = summary["state"] if summary else ""
-    what, write_succeeded = _own_action(entry, pair, lang)
+    what, write_tone = _own_action(entry, pair, lang)
     correlation_id = _correlation_id(entry, pair)
     tone = (
         "manual"
         if entry.get("actor")
         else "blocked"
-        if state in _BLOCKED_STATES
-        else "delivered"
-        if write_succeeded
-        else ""
+        if state in _BLOCKED_STATES and write_tone != "failed"
+        else write_tone
     )
     return HistoryStep(
         at=entry["at"],

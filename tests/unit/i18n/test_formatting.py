@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from medmost.i18n.formatting import at, compared, format_value, translate_value_class
+from medmost.i18n.formatting import at, compared, compared_whole, format_value, translate_value_class
 
 
 @pytest.mark.parametrize("codes", ["BOOKED, NOSHOW, CLOSED", "FREE, BUSY", "M, F", "MM, DD", "HH", "MMR"])
@@ -39,3 +39,14 @@ def test_unrelated_values_are_marked_as_a_whole() -> None:
     assert compared("Чижова", "Ежова") == [("Чи", True), ("жова", False)]
     assert compared("Pocca", "Росса") == [("Pocca", True)]
     assert ("c", True) in compared("Лоcь", "Лось"), "a Latin letter that looks like a Cyrillic one"
+
+
+def test_whole_values_and_rows_are_compared() -> None:
+    assert compared_whole("4.17", "4.71") == [("4.17", True)]
+    assert compared_whole("4.17", "4.17") == [("4.17", False)]
+    assert compared_whole("", "4.17") == []
+    assert compared_whole("K · 4.1\nNa · 140", "K · 4.7\nNa · 140") == [
+        ("K · 4.1\n", True),
+        ("Na · 140", False),
+    ]
+    assert compared_whole("K\nNa", "Na\nK") == [("K\nNa", True)]

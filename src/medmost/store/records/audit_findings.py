@@ -33,6 +33,11 @@ TASK_ITEMS: Final = (
     f"AND (pair_cause.exposed = 1 OR cause IN ('{Reason.WENT_BACK}', '{Reason.WRITE_NOT_SHOWN}')))"
 )
 """The same, without the differences that already have a task."""
+MISSING_COPIES: Final = ("missing_at_gosuslugi", "document_lost")
+WITHOUT_CURRENT_COPY: Final = (
+    f"audit_finding WHERE {_IS_CURRENT} AND (exposed = 1 OR what IN {MISSING_COPIES})"
+)
+"""The findings because of which the citizen does not see the current version of a record."""
 
 
 class StoredFinding(NamedTuple):

@@ -99,7 +99,10 @@ def _pair_cells(row: PairSummary, lang: Lang) -> list[str]:
     rejections = [f"{system_name(side, lang)}: {rejection}"] if rejection else []
     held = [HOLD_LABELS[lang].get(row.hold, row.hold)] if row.hold else []
     state = PAIR_STATE_LABELS[lang].get(row.withheld_for or row.state, row.state)
-    return [state, "; ".join([*rejections, *held, *problems])]
+    outdated = [row.outdated.describe(lang)] if row.outdated else []
+    if row.outdated and row.outdated.since:
+        outdated.append(f"{Label('Outdated since').text(lang)} {at(row.outdated.since, lang)}")
+    return [state, "; ".join([*outdated, *rejections, *held, *problems])]
 
 
 async def _failed_deliveries(request: WebRequest, ports: ConsolePorts, filters: Filters) -> list[PrintRow]:

@@ -2,16 +2,18 @@
 
 from __future__ import annotations
 
+from datetime import datetime
 from functools import partial
 from typing import Any, Final
 
 from medmost.app import App
 from medmost.domain.record import BOTH
 from medmost.domain.rollout.double_entry import organization
+from medmost.domain.values.moscow_time import MOSCOW
 from medmost.features.common.service import available_fields
 from medmost.features.records.pairs.clinics_service import list_clinics
-from medmost.features.records.pairs.schemas import ListClinics
-from medmost.i18n.choices import HOLD_LABELS, PAIR_STATE_LABELS
+from medmost.features.records.pairs.schemas import OUTDATED, ListClinics, OutdatedCopy, shown_state
+from medmost.i18n.choices import FINDING_LABELS, HOLD_LABELS, PAIR_STATE_LABELS
 from medmost.i18n.field_errors import invalid_reason
 from medmost.i18n.labels import Choices, Label
 from medmost.i18n.names import Lang, system_name
@@ -34,6 +36,14 @@ REVIEW_COLUMNS: Final = Choices(
         "clinic": Label("Clinic"),
     }
 )
+OUTDATED_COLUMNS: Final = Choices(
+    {"outdated_since": Label("Outdated since"), "outdated_hours": Label("Age in hours")}
+)
+
+
+def review_columns(state: str | None, lang: Lang) -> dict[str, str]:
+    """Return the label of each column that the list of a state has."""
+    return {**REVIEW_COLUMNS[lang], **(OUTDATED_COLUMNS[lang] if state == OUTDATED else {})}
 
 
 async def add_review_columns(app: App, rows: list[dict[str, Any]], lang: Lang, *, labels: bool) -> None:
@@ -49,8 +59,14 @@ async def add_review_columns(app: App, rows: list[dict[str, Any]], lang: Lang, *
             )
             row["field"] = "; ".join(dict.fromkeys(problem["title"][lang] for problem in row["problems"]))
             row["reason"] = "; ".join(_reasons(row, lang))
+            if (copy := row["outdated"]) and copy["since"]:
+                since = datetime.fromtimestamp(copy["since"], MOSCOW)
+                row["outdated_since"] = since.isoformat(timespec="seconds")
+                row["outdated_hours"] = round(copy["age_seconds"] / 3600, 1)
             if labels:
-                state = PAIR_STATE_LABELS[lang][row["withheld_for"] or row["state"]]
+                state = PAIR_STATE_LABELS[lang][
+                    shown_state(row["withheld_for"] or row["state"], row["findings"])
+                ]
                 row.update(kind=row["kind_title"][lang], state=state)
 
 
@@ -61,7 +77,10 @@ def _clinics(tx: Transaction, app: App, ids: list[int]) -> dict[int, str]:
 
 
 def _reasons(row: dict[str, Any], lang: Lang) -> list[str]:
-    reasons = [HOLD_LABELS[lang].get(row["hold"], row["hold"])] if row["hold"] else []
+    reasons = [OutdatedCopy(**row["outdated"]).describe(lang)] if row["outdated"] else []
+    if row["hold"]:
+        reasons.append(HOLD_LABELS[lang].get(row["hold"], row["hold"]))
+    reasons += [FINDING_LABELS[lang][what] for what in row["findings"]]
     if row["refused"]:
         side, _, code = row["refused"].partition(" ")
         reasons.append(f"{system_name(side, lang)}: {code}")

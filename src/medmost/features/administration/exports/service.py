@@ -15,7 +15,11 @@ import orjson
 
 from medmost.app import App
 from medmost.domain.errors import Fatal
-from medmost.features.administration.exports.review_columns import REVIEW_COLUMNS, add_review_columns
+from medmost.features.administration.exports.review_columns import (
+    REVIEW_COLUMNS,
+    add_review_columns,
+    review_columns,
+)
 from medmost.features.administration.exports.schemas import Export, ExportResult, NotePrint
 from medmost.features.administration.journal.schemas import ListJournal
 from medmost.features.administration.journal.service import list_journal
@@ -115,7 +119,9 @@ async def export(app: App, request: Export) -> ExportResult:
     headers = columns
     if what == "waiting":
         await add_review_columns(app, rows, request.lang, labels=request.labels)
-        headers = tuple(REVIEW_COLUMNS[request.lang].values()) if request.labels else columns
+        labels = review_columns(request.state, request.lang)
+        columns = tuple(labels)
+        headers = tuple(labels.values()) if request.labels else columns
     if what == "corrections" and request.names:
         await _add_names(app, rows, request)
         columns = (*columns, "record")

@@ -48,10 +48,11 @@ class ClinicActivity(Struct, kw_only=True):
 class ListClinicActivity(Request[list[ClinicActivity]]):
     """List the activity of each clinic, starting with the clinics that need attention
 
-    `search` is a part of a clinic's name, or its OID.
+    `search` is a part of a clinic's name, or its OID. A user who is limited to one clinic gets only that one.
     """
 
     search: str | None = None
+    organization: str = ""
 
 
 class KindConnection(Struct, kw_only=True):

@@ -27,7 +27,8 @@ INACTIVE_AFTER_SECONDS: Final = 30 * 86_400
 async def list_clinic_activity(app: App, request: ListClinicActivity) -> list[ClinicActivity]:
     """Return the matching clinics: first those with a safety stop, then quiet ones, then those with tasks."""
     search = _normalize(request.search or "")
-    return sorted(await app.database.read(lambda tx: _read(tx, app, search)), key=_rank)
+    rows = await app.database.read(lambda tx: _read(tx, app, search))
+    return sorted((row for row in rows if request.organization in ("", row.oid)), key=_rank)
 
 
 def _read(tx: Transaction, app: App, search: str) -> list[ClinicActivity]:

@@ -33,7 +33,7 @@ from medmost.operations.base import LocalizedText
 from medmost.web.confirmations import said
 from medmost.web.filters import list_address
 from medmost.web.guards import WebRequest, page_language
-from medmost.web.params import Ports
+from medmost.web.params import Ports, current_user
 from medmost.web.ports import ConsolePorts
 from medmost.web.rendering import render_screen
 
@@ -106,10 +106,13 @@ async def _render(
     warnings: Sequence[LocalizedText] = (),
 ) -> Response[str]:
     connections = await ports.run(ListClinicConnections())
-    proposals = await ports.run(ListConnectionProposals())
+    own = current_user(request).organization
+    proposals = [
+        row for row in await ports.run(ListConnectionProposals()) if not own or {*row.clinics} == {own}
+    ]
     rejections = await ports.effects([RejectConnection(list(row.clinics), row.kind) for row in proposals])
     approvals = await ports.effects([ConnectClinics(list(row.clinics), row.kind) for row in proposals])
-    found = await ports.run(ListClinicActivity(filters["search"]))
+    found = await ports.run(ListClinicActivity(filters["search"], own))
     clinics = list(filter(CONNECTION_FILTERS[filters["connection"]], found))
     start = after if after < len(clinics) else 0
     end = start + PAGE_SIZE

@@ -12,6 +12,7 @@ from medmost.features.daily_work.tasks.causes import (
     GROUP_VISIT_ADVICE,
     OTHER_ZONE_ADVICE,
     OTHER_ZONE_TITLE,
+    Party,
 )
 from medmost.i18n.choices import REJECTED_ORGANIZATION_ADVICE
 from medmost.i18n.labels import Choices, Label
@@ -21,6 +22,12 @@ _CONSENT: Final = Label(
 )
 _AUTOMATIC: Final = Label("No action is needed. Sending continues automatically.")
 _CORRECTION: Final = Label("An operator asks the clinic to correct the record, which is then sent again.")
+CORRECTION_ADVICE: Final = {
+    Party.PORTAL: Label("An operator asks the support of Gosuslugi to correct the record."),
+    Party.SHIFT_LEAD: Label("A shift lead removes the cause, as the record's task describes."),
+    Party.OPERATOR: Label("An operator decides in the record's task."),
+}
+"""The advice for an invalid or rejected record that the clinic cannot correct, by the party that can."""
 _COPY: Final = Label("The citizen can request the record at the clinic.")
 _ASK_SUPPORT: Final = Label(
     "Sending is retried. An operator sends the error on the record's page to the system's support."

@@ -14,11 +14,11 @@ from medmost.features.daily_work.patients import store
 from medmost.features.daily_work.patients.choices import explanation, page_of
 from medmost.features.daily_work.patients.records import explain_causes
 from medmost.features.daily_work.status.collect import status
+from medmost.features.records.pairs.display import visibility_rule
 from medmost.operations.results import Coverage, InvisibleRecords
 from medmost.store.records import pairs
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.working_set import WorkingSet
-from medmost.sync.rereads.patient_links import personal_kinds
 
 MAX_EXPLAINED_RECORDS: Final = 500
 """Explaining a record that is not held decrypts it. Beyond this number, one stands for several."""
@@ -83,5 +83,4 @@ def _count_waiting(tx: Transaction, app: App, withheld: list[int]) -> int:
 
 
 def _sample(tx: Transaction, app: App) -> store.Sample:
-    kinds = {name: app.context.declared_kind(name) for name in personal_kinds(app.context)}
-    return store.sample(tx, kinds, app.drafts.catalog(tx).is_shown)
+    return store.sample(tx, visibility_rule(tx, app))

@@ -5,14 +5,12 @@ from __future__ import annotations
 from typing import Final
 
 from medmost.app import App
-from medmost.domain.reasons import Reason, reasons_of
+from medmost.domain.reasons import Reason
 from medmost.domain.record import Side
-from medmost.domain.states import PairState, Presence
-from medmost.domain.visibility import has_delivered_source, shows_outdated_copy, shows_wrong_copy
 from medmost.domain.wait_reasons import WaitReason
 from medmost.features.citizens.citizen import history
 from medmost.features.common.service import coded_value_labels
-from medmost.features.daily_work.patients.choices import explanation, restricted_by_name
+from medmost.features.daily_work.patients.choices import CORRECTION_ADVICE, explanation, restricted_by_name
 from medmost.features.daily_work.patients.schemas import Explanation, PatientRecord
 from medmost.features.daily_work.status.schemas import Status
 from medmost.features.daily_work.tasks import snapshot
@@ -22,17 +20,16 @@ from medmost.features.daily_work.tasks.causes import (
     is_group_visit,
     is_other_zone,
 )
-from medmost.features.daily_work.tasks.grouping import ids_of_held
+from medmost.features.daily_work.tasks.grouping import ids_of_held, party_of
+from medmost.features.daily_work.tasks.store import Problem
+from medmost.features.records.pairs.display import on_display
 from medmost.features.records.pairs.error_texts import declined_text
 from medmost.features.records.pairs.service import pair_lines
-from medmost.store.channels import documents
 from medmost.store.records import audit_findings, causes, deliveries
-from medmost.store.records.audit_findings import StoredFinding
 from medmost.store.records.causes import PairCause
 from medmost.store.records.deliveries import Delivery
 from medmost.store.records.pairs import PairRow
 from medmost.sync.pairs.authorization import visibility_of
-from medmost.sync.pairs.trial_holds import counts_as_in_sync
 from medmost.sync.pairs.working_set import WorkingSet
 
 _DELIVERED: Final = ("both", "registered", "portal_only")
@@ -75,7 +72,7 @@ def explain_records(
                 record=line,
                 title=title,
                 date=date,
-                visible=_on_display(app, work, row, findings.get(row.pair.id)),
+                visible=on_display(app, work, row, findings.get(row.pair.id)),
                 cause=cause,
                 task=tasks.get(row.pair.id),
                 booking_status=_booking_status(app, row) if is_named else "",
@@ -114,7 +111,11 @@ def explain_causes(
                 return explanation("other_zone", hold.since)
             if code := administrator_rejection(hold.cause, hold.detail):
                 return explanation(hold.cause, hold.since, advice=REMD_ADVICE[code])
-            return explanation("group_visit" if is_group_visit(hold.detail) else hold.cause, hold.since)
+            if is_group_visit(hold.detail):
+                return explanation("group_visit", hold.since)
+            party = party_of(Problem(hold.cause, hold.kind, hold.detail))
+            advice = CORRECTION_ADVICE.get(party) if hold.cause in ("invalid", "refused") else None
+            return explanation(hold.cause, hold.since, advice=advice)
         if items := findings.get(row.pair.id):
             return explanation(audit_findings.CAUSE, items[0].found_at)
         if reasons & {Reason.NO_CONSENT, Reason.LINK_SUSPENDED}:
@@ -157,27 +158,3 @@ def _delivery_cause(
     elif code == "registry" and "remd" in status.channels_without_address:
         code = "no_remd_address"
     return explanation(code, delivery.first_at)
-
-
-def _on_display(app: App, work: WorkingSet, row: PairRow, finding: StoredFinding | None) -> str:
-    pair = row.pair
-    reasons = reasons_of(pair)
-    if finding is not None and finding.exposed:
-        return "wrong" if finding.what == "misplaced_copy" else "previous"
-    if finding is not None and finding.what in ("missing_at_gosuslugi", "document_lost"):
-        return "no"
-    if pair.gosuslugi.presence != Presence.HERE or Reason.WITHDRAWN_BY_HAND in reasons:
-        return "no"
-    edition = app.context.kind(pair.kind).sole_writer_sides and documents.registered_edition(work.tx, pair.id)
-    if edition and app.drafts.catalog(work.tx).is_shown(edition) is False:
-        return "no"
-    if shows_wrong_copy(pair, row.state, row.behind):
-        return "wrong"
-    if Reason.CORRECTION_HELD in reasons:
-        return "notice"
-    if counts_as_in_sync(work, row):
-        return "yes"
-    # Without a consent, medmost does not follow every change, so it cannot vouch for the copy.
-    is_unknown = row.state == PairState.NO_CONSENT and not has_delivered_source(pair)
-    is_outdated = shows_outdated_copy(pair, app.context.kind_for(pair), row.state, row.behind)
-    return "previous" if is_outdated or is_unknown else "yes"

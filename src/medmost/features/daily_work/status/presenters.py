@@ -137,15 +137,14 @@ def build_overview(
 ) -> View:
     """Build the overview from a status, the items that need attention and the readiness failures.
 
-    With a `role`, the number of open tasks is the same as in that role's menu.
+    The state and the counts describe the installation. A `role` only adds the number in that role's menu.
     """
     running = status.healthy and not reasons
     tasks = status.tasks
     current_concerns = concerns(status, attention, lang, titles)
-    open_count = tasks.open_by_role.get(role, tasks.open)
-    health = _overall_health(status, running, bool(current_concerns or open_count))
+    health = _overall_health(status, running, bool(current_concerns or tasks.open or tasks.outdated_copies))
     label = health
-    if health == "questions" and not open_count:
+    if health == "questions" and not tasks.open:
         label = "warnings"
     elif health == "healthy" and disconnected:
         label = "partly_connected"
@@ -239,8 +238,9 @@ def _queue_figures(status: Status, lang: Lang) -> list[Figure]:
 def _mission_figures(status: Status, coverage: Coverage, role: str, lang: Lang) -> list[Figure]:
     """Return the share of records that citizens can see, the outdated copies and the open tasks."""
     tasks = status.tasks
-    open_count = tasks.open_by_role.get(role, tasks.open)
-    urgent_count = tasks.urgent_by_role.get(role, tasks.urgent)
+    task_note = _text(Label("of which urgent: {count}"), lang, count=tasks.urgent)
+    if (own_count := tasks.open_by_role.get(role, tasks.open)) != tasks.open:
+        task_note += " · " + _text(Label("for your role: {count}"), lang, count=own_count)
     note = (
         Label("{count} of {total} records in a sample")
         if coverage.is_sample
@@ -264,9 +264,9 @@ def _mission_figures(status: Status, coverage: Coverage, role: str, lang: Lang) 
         Figure(
             "review",
             Label("Open tasks").text(lang),
-            format_number(open_count, lang),
-            _text(Label("of which urgent: {count}"), lang, count=urgent_count),
-            "bad" if urgent_count else "busy" if open_count else "",
+            format_number(tasks.open, lang),
+            task_note,
+            "bad" if tasks.urgent else "busy" if tasks.open else "",
             "/tasks",
         ),
     ]

@@ -27,7 +27,7 @@ from medmost.store.history.monthly_counts import RETENTION_MONTHS, month_of
 from medmost.web.banners import Banner, banners
 from medmost.web.csv_export import CSV, as_sheet_csv
 from medmost.web.guards import WebRequest, optional_user, page_language
-from medmost.web.params import Ports
+from medmost.web.params import Ports, current_user
 from medmost.web.ports import ConsolePorts, maybe_await
 from medmost.web.rendering import page, render_screen, render_template
 
@@ -103,7 +103,7 @@ async def home(request: WebRequest, ports: Ports) -> Response[str]:
         request,
         "overview.html",
         overview=await overview(ports, page_language(request), optional_user(request)),
-        clinics=await ports.run(ListClinicActivity()),
+        clinics=await ports.run(ListClinicActivity(organization=current_user(request).organization)),
         support=ports.support,
     )
 

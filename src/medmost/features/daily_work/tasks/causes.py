@@ -63,7 +63,7 @@ class Cause(NamedTuple):
         advice: Who can do what.
         severity: The minimum. A task is serious if a citizen is missing a record, and critical if Gosuslugi
             displays a wrong copy.
-        hides: Whether the cause keeps a record from its citizen.
+        hides: Whether the cause can keep a record from its citizen.
         request: What a letter asks its recipient to do, or None if only staff can act.
         command: The command that does the same as the task's page.
         page: The page of a cause that has no records.
@@ -167,7 +167,6 @@ CAUSES: Final = {
         ),
         Party.SHIFT_LEAD,
         SERIOUS,
-        hides=False,
         command="audit --repair",
     ),
     "paper_recipients": Cause(

@@ -20,6 +20,7 @@ from medmost.features.daily_work.tasks import store
 from medmost.features.daily_work.tasks.causes import (
     CAUSES,
     CRITICAL,
+    FINDING,
     FLAGGED,
     FORMER_DOCTOR,
     MINOR,
@@ -38,6 +39,7 @@ from medmost.store.controls import drift
 from medmost.store.filters import RecordFilter
 from medmost.store.records import clinics
 from medmost.store.records.causes import PairCause
+from medmost.store.records.visible_records import VisibleRecords
 from medmost.store.transaction import Transaction
 
 MANY_CLINICS: Final = 10
@@ -177,6 +179,11 @@ def current(tx: Transaction, kinds: Collection[str] | None, now: float) -> list[
     ]
 
 
+def party_of(problem: Problem) -> Party:
+    """Return who must act on a problem that does not affect many clinics."""
+    return _party(problem, is_widespread=False)
+
+
 def _party(problem: Problem, is_widespread: bool) -> Party:
     side = problem.detail.partition(" ")[0]
     reason = problem.detail.rpartition(" ")[2]
@@ -221,7 +228,7 @@ def letter_side(problem: Problem) -> Side | None:
         return None
     if administrator_rejection(problem.cause, problem.detail):  # only the clinic can warn the patient
         return Side.EMIAS if problem.cause == "correction_held" else None
-    party = _party(problem, is_widespread=False)
+    party = party_of(problem)
     if party is Party.PORTAL or (party is Party.SHIFT_LEAD and problem.detail.startswith(Side.GOSUSLUGI)):
         return Side.GOSUSLUGI
     is_staff_work = (problem.cause in ("invalid", "refused") and party is Party.OPERATOR) or (
@@ -259,20 +266,22 @@ def summarize(task: TaskGroups) -> Task:
     )
 
 
-def with_citizens(tx: Transaction, task: TaskGroups, personal_kinds: Collection[str]) -> Task:
-    """Return a task with the citizens of its first records. It is serious if any is missing a record."""
+def with_citizens(tx: Transaction, task: TaskGroups, rule: VisibleRecords) -> Task:
+    """Return a task with the citizens of its first records.
+
+    It is serious if a citizen is missing a record, or if a linked policy blocks the next ones.
+    """
     summary = summarize(task)
     items = store.items(tx, task.selection, limit=MAX_COUNTED_RECORDS)
-    missing = {
-        item.patient
-        for item in items
-        if CAUSES[item.cause].hides
-        and (item.kind in personal_kinds or (item.is_linked and item.cause != "conflict"))
-    }
+    hiding = [item for item in items if CAUSES[item.cause].hides]
+    policies = {item.pair for item in hiding if item.is_linked and item.cause not in ("conflict", FINDING)}
+    invisible = rule.of_pairs(tx, {item.pair for item in hiding if item.kind in rule.kinds}).invisible
+    # A record with a cause of its own is counted in its own task.
+    invisible += [record for record in rule.of_policy_holders(tx, policies).invisible if not record.cause]
     summary.citizens = len({item.patient for item in items} - {None})
-    summary.missing = len(missing - {None})
+    summary.missing = min(len({record.patient for record in invisible} - {None}), summary.citizens)
     summary.more_citizens = len(items) == MAX_COUNTED_RECORDS < summary.count
-    if summary.missing and summary.severity == MINOR:
+    if (summary.missing or policies) and summary.severity == MINOR:
         summary.severity = SERIOUS
     if task.key == IDENTITY_REVIEW and items and not summary.more_citizens:  # a policy can be in both steps
         summary.count = len({item.pair for item in items})

@@ -27,7 +27,7 @@ class Task(Struct, kw_only=True):
         kind: Empty if the task has several `kinds`.
         exposed: The number of wrong or outdated copies that Gosuslugi still displays.
         waiting: The number of items that wait for a reply. `waiting_until` is set if all of them do.
-        missing: The number of citizens who are missing a record.
+        missing: The number of citizens who do not see the current version of a record because of the task.
         more_citizens: The task is so large that `citizens` and `missing` are lower bounds.
         parties: Who must act, in order.
     """

@@ -48,6 +48,7 @@ from medmost.features.daily_work.tasks.schemas import (
     WriteLetter,
 )
 from medmost.features.daily_work.tasks.store import Problem, Selection
+from medmost.features.records.pairs.display import visibility_rule
 from medmost.features.records.pairs.service import pair_line, pair_lines
 from medmost.i18n.formatting import at
 from medmost.i18n.labels import Label
@@ -67,7 +68,6 @@ from medmost.sync.engine.repeated_sentences import RepeatedSentences, text_and_c
 from medmost.sync.identity import releases
 from medmost.sync.pairs.specimen_notes import hidden_note_digests
 from medmost.sync.pairs.unit_of_work import UnitOfWork
-from medmost.sync.rereads.patient_links import personal_kinds
 from medmost.translation import Message
 from medmost.translation import gettext as _
 
@@ -447,11 +447,11 @@ def _describe(
     scopes = [_held_clinics(tx, task, held) for task, held in stops]
     clinics.update(*scopes)
     names = clinic_names(tx, app, clinics)
-    personal = personal_kinds(app.context)
+    rule = visibility_rule(tx, app)
     keys = [task.key for task in current]
     described = []
     for (task, held), scope in zip(stops, scopes, strict=True):
-        summary = grouping.with_citizens(tx, task, personal)
+        summary = grouping.with_citizens(tx, task, rule)
         if held:
             _count_held_changes(tx, app, summary, held)
         held_clinics = [names.get(oid, oid) for oid in scope]

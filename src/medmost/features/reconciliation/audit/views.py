@@ -210,20 +210,27 @@ async def run(request: WebRequest, ports: Ports, what: FromPath[str], id_: Id) -
         describe_plan=describe_plan,
         run=details,
         report=report,
-        count_rows=_count_rows(report.get("kinds") or {}),
+        count_rows=_count_rows(report.get("kinds") or {}, details.summary.get("kinds") or {}),
         findings=findings[:MAX_LISTED_FINDINGS],
         finding_count=len(findings),
         finding_pairs={index: pairs[id_] for index, id_ in enumerate(ids) if id_ in pairs},
         sign_effect=await ports.effect(SignRun(what, id_)),
         audit_labels=AUDIT_LABELS,
+        total_labels=TOTAL_LABELS,
         plan_labels=PLAN_LABELS,
         run_state_labels=RUN_STATE_LABELS,
         run_type_labels=RUN_TYPE_LABELS,
     )
 
 
-def _count_rows(kinds: Mapping[str, Mapping[str, Any]]) -> dict[str, dict[str, int]]:
-    """Return an audit's counts by category and then by kind, without the categories that are all zero."""
+def _count_rows(
+    reported: Mapping[str, Mapping[str, Any]], summary: Mapping[str, Mapping[str, int]]
+) -> dict[str, dict[str, int]]:
+    """Return an audit's counts by category and then by kind, without the categories that are all zero.
+
+    The run's summary takes precedence, because the list of runs shows its totals.
+    """
+    kinds = {kind: {"objects": 0, **counts, **summary.get(kind, {})} for kind, counts in reported.items()}
     names = dict.fromkeys(
         name for counts in kinds.values() for name, count in counts.items() if isinstance(count, int)
     )

@@ -98,7 +98,7 @@ async def _run_migration(app: App, kinds: list[str], request: Migrate, progress:
         if result.compared:  # the audit has also read the rows that earlier runs skipped
             audited = result.compared.kinds
             result.skipped |= {kind: row["skipped"] for kind, row in audited.items() if "skipped" in row}
-        run.summary |= _summary(result)
+        run.summary |= _summary(result, kinds)
         fields = msgspec.to_builtins(result)
         run.report = {
             name: fields[name]
@@ -273,8 +273,8 @@ async def _final_audit(app: App, kinds: list[str], run: RunTracker) -> ComparedK
     return ComparedKinds(report.healthy, report.summary()["kinds"], report.findings[:100], report.scope)
 
 
-def _summary(result: MigrationResult) -> dict[str, Any]:
-    kinds = result.status.kinds.values()
+def _summary(result: MigrationResult, migrated: list[str]) -> dict[str, Any]:
+    kinds = [result.status.kinds[name] for name in migrated]
     return {
         "read": result.read,
         "pairs": sum(kind.pairs for kind in kinds),

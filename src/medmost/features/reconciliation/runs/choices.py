@@ -36,16 +36,16 @@ RUN_STATE_LABELS: Final = Choices(
 
 TOTAL_LABELS: Final = Choices(
     {
-        "findings": Label("findings"),
-        "level": Label("in sync"),
-        "objects": Label("records"),
-        "pairs": Label("records"),
-        "planned": Label("planned"),
         "read": Label("read"),
+        "objects": Label("records compared"),
+        "pairs": Label("records stored"),
+        "level": Label("in sync"),
+        "findings": Label("findings"),
         "repaired": Label("repaired"),
+        "planned": Label("planned"),
     }
 )
-"""The counts in a run's summary."""
+"""The counts in a run's summary, in the order in which the list of runs and a run's page show them."""
 
 PLAN_LABELS: Final = Choices(
     {
@@ -86,7 +86,8 @@ AUDIT_LABELS: Final = Choices(
         "changed_at_restore": Label("deleted or replaced around a restore"),
         "lost_at_restore": Label("lost in the restore"),
         "recalled": Label("unchanged since the last audit"),
-        "rejected": Label("rejected"),
+        "objects": Label("records compared"),
+        "rejected": Label("of which correctly rejected"),
         "registry_unavailable": Label("not compared with REMD, which is unavailable"),
         "registry_unsearchable": Label("not compared with REMD, which rejects searches"),
         "unlisted": Label("not listed by the system"),

@@ -17,6 +17,7 @@ from medmost.features.reconciliation.audit.schemas import AuditNow
 from medmost.features.reconciliation.migration.schemas import Migrate
 from medmost.features.reconciliation.runs import store as runs
 from medmost.features.reconciliation.runs.schemas import Progress as RunProgress
+from medmost.logging import mask
 from medmost.operations.progress import Progress
 from medmost.sleep import sleep_unless_stopped
 from medmost.store import settings
@@ -117,7 +118,8 @@ async def track_run(
     try:
         yield run
     except MedmostError as error:
-        await finish("failed", run.summary | {"code": error.code})
+        reason = {"ru": mask(error.ru), "en": mask(error.en)}
+        await finish("failed", run.summary | {"code": error.code, "reason": reason})
         raise
     except BaseException:
         heartbeat.cancel()  # the database may be unavailable; the run is marked as lost on the next startup

@@ -46,6 +46,11 @@ class Run(Struct, kw_only=True):
     stands_still: bool
 
     @property
+    def totals(self) -> dict[str, int]:
+        """The counts in the summary."""
+        return {name: count for name, count in self.summary.items() if type(count) is int}
+
+    @property
     def outcome(self) -> str:
         """The state to display, which is `read_only` for a migration whose stages allowed no writes."""
         return self.state if self.summary.get("writes_enabled", True) else "read_only"

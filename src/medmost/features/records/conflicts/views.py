@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import time
+from collections.abc import Callable
 from math import ceil
 from typing import Any, Final
 
@@ -31,7 +32,7 @@ from medmost.features.records.conflicts.schemas import (
     UndoDecision,
 )
 from medmost.features.records.pairs.schemas import Card, ShowCard
-from medmost.i18n.formatting import compared, format_value
+from medmost.i18n.formatting import DiffFragment, compared, format_value
 from medmost.i18n.names import Lang
 from medmost.translation import gettext as _
 from medmost.web.confirmations import said
@@ -193,7 +194,9 @@ def code_choices(codes: dict[str, str], lang: Lang) -> list[tuple[str, str]]:
     )
 
 
-def field_comparisons(card: Card, lang: Lang) -> list[tuple[str, str, Any, Any]]:
+def field_comparisons(
+    card: Card, lang: Lang, compare: Callable[[str, str], list[DiffFragment]] = compared
+) -> list[tuple[str, str, Any, Any]]:
     """Return each field's name, baseline and both values in segments, omitting fields that have no value."""
     rows = []
     for name in card.fields:
@@ -208,8 +211,8 @@ def field_comparisons(card: Card, lang: Lang) -> list[tuple[str, str, Any, Any]]
                 (
                     name,
                     baseline_text,
-                    compared(gosuslugi_text, emias_text if is_compared else gosuslugi_text),
-                    compared(emias_text, gosuslugi_text if is_compared else emias_text),
+                    compare(gosuslugi_text, emias_text if is_compared else gosuslugi_text),
+                    compare(emias_text, gosuslugi_text if is_compared else emias_text),
                 )
             )
     return rows

@@ -48,9 +48,11 @@ PERSON_ROLE_LABELS: Final = Choices(
 )
 DISPLAY_LABELS: Final = Choices(
     {
-        "current": Label("The citizen should see the current version."),
-        "correcting": Label("The citizen should see only a notice that the record is being corrected."),
-        "cancelled": Label("The citizen should see that the record is canceled."),
-        "nothing": Label("The citizen should not see this record on Gosuslugi."),
+        "yes": Label("The citizen sees this record on Gosuslugi."),
+        "no": Label("The citizen does not see this record on Gosuslugi."),
+        "previous": Label("The citizen sees a copy that may be outdated."),
+        "outdated": Label("The citizen sees an outdated copy."),
+        "notice": Label("The citizen sees only a notice that the record is being corrected."),
+        "wrong": Label("The citizen sees a wrong copy, which must be withdrawn."),
     }
 )

@@ -9,6 +9,7 @@ from typing import Annotated, Final
 import typer
 from msgspec import UNSET
 from rich.table import Table
+from rich.text import Text
 
 from medmost.domain.record import SYSTEM_NAMES
 from medmost.domain.states import PairState
@@ -18,6 +19,7 @@ from medmost.features.records.pairs.choices import SENT_BY_LABELS
 from medmost.features.records.pairs.schemas import (
     Card,
     ListPairs,
+    OutdatedCopy,
     PairDelivery,
     PairSummary,
     ReleasePair,
@@ -50,6 +52,9 @@ def print_review_list(rows: list[PairSummary]) -> None:
 def pairs_table(rows: list[PairSummary]) -> Table:
     """Return a table of records and their states."""
     pair_table = table("ID", translate("Data type"), translate("Record"), translate("State"))
+    if any(row.outdated for row in rows):
+        pair_table.add_column(translate("Reason"), overflow="fold")
+        pair_table.add_column(translate("Outdated since"), overflow="fold")
     for row in rows:
         fields = ", ".join(problem.title[lang()] for problem in row.problems)
         state = PAIR_STATE_LABELS[lang()].get(row.shown_state, row.state)
@@ -59,8 +64,15 @@ def pairs_table(rows: list[PairSummary]) -> Table:
             row.kind_title[lang()],
             row.key or "–",
             f"{state}: {fields}" if fields else state,
+            *(_outdated_cells(row.outdated) if row.outdated else ()),
         )
     return pair_table
+
+
+def _outdated_cells(copy: OutdatedCopy) -> tuple[Text, str]:
+    from medmost.i18n.formatting import short_duration
+
+    return Text(copy.describe(lang())), f"{at(copy.since)} ({short_duration(copy.age_seconds, lang())})"
 
 
 def _omitted(record: PairSummary | Card) -> str:

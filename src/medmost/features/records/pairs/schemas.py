@@ -59,9 +59,27 @@ class InvalidField(Struct, kw_only=True):
     value: Any = UNSET
 
 
-def _shown_state(state: str, findings: list[str]) -> str:
+def shown_state(state: str, findings: list[str]) -> str:
     """Return the state to display. A record with a finding is not in sync, whatever is stored about it."""
     return "finding" if findings and state in ("level", "closed", "channel") else state
+
+
+class OutdatedCopy(Struct, kw_only=True):
+    """Why Gosuslugi displays an outdated copy, and since when. Times are Unix timestamps.
+
+    `cause` is `failing`, `dead`, `outage`, `paused`, `safety_stop`, `stage`, `waiting`, `queued`, `held`,
+    `conflict` or `finding`. `since` is when medmost detected the difference.
+    """
+
+    cause: str
+    why: LocalizedText
+    since: float | None
+    age_seconds: int | None
+    last_error: str | None
+    next_attempt: float | None
+
+    def describe(self, lang: str) -> str:
+        return f"{self.why[lang]} ({self.last_error})" if self.last_error else self.why[lang]
 
 
 @schema_name("Line")
@@ -86,10 +104,11 @@ class PairSummary(Struct, kw_only=True):
     gaps: list[InvalidField] = []
     withheld_for: str | None = None
     findings: list[str] = []  # the types of the open findings of audits
+    outdated: OutdatedCopy | None = None  # only in the list of outdated copies
 
     @property
     def shown_state(self) -> str:
-        return _shown_state(self.withheld_for or self.state, self.findings)
+        return shown_state(self.withheld_for or self.state, self.findings)
 
 
 class UnreadRecord(Struct, kw_only=True):
@@ -319,13 +338,15 @@ class Card(PairCard, kw_only=True):
     incoming: dict[str, str] = {}  # the JSON of an invalid record by system, if values were requested
     reasons: list[str] = []  # all review reasons; `hold` is the first
     display: str = ""  # what the citizen should see of a personal record (`domain.visibility.Display`)
+    visible: str = ""  # what the citizen sees of it now (`display.on_display`)
+    outdated: OutdatedCopy | None = None
     remd_numbers: list[str] = []  # of the registered versions, oldest first
     withheld_for: str | None = None  # as in a list entry
     unsynchronized: list[str] = []  # the fields that only one system has
 
     @property
     def shown_state(self) -> str:
-        return _shown_state(self.withheld_for or self.state, self.findings)
+        return shown_state(self.withheld_for or self.state, self.findings)
 
 
 @operation("pairs.show", Right.RECORDS)

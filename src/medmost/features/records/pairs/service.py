@@ -30,6 +30,7 @@ from medmost.features.common.service import (
 )
 from medmost.features.federal.documents.remd.outcomes import registry_numbers
 from medmost.features.records.pairs import suspended
+from medmost.features.records.pairs.display import describe_outdated, on_display
 from medmost.features.records.pairs.error_texts import declined_text, failure_text, rejection_text
 from medmost.features.records.pairs.schemas import (
     GAP,
@@ -105,6 +106,9 @@ async def list_pairs(app: App, request: ListPairs) -> list[PairSummary]:
         rows = pairs.by_ids(tx, app.context.cipher, sorted({*ids, *withheld})[:limit])
         ordered = [rows[id_] for id_ in sorted(rows)]  # the last is the cursor
         lines = pair_lines(tx, app, ordered, request.values)
+        if request.state == OUTDATED:
+            described = describe_outdated(tx, app, ordered, request.values)
+            return [structs.replace(line, outdated=described.get(line.pair)) for line in lines]
         return [
             structs.replace(line, hold=suspended.REASON) if line.pair in withheld else line for line in lines
         ]
@@ -232,6 +236,13 @@ def _build_card(tx: Transaction, app: App, row: PairRow, include_values: bool) -
     card_fields = _card_fields(tx, app, row, include_values)
     fields = [field.name for field in app.context.kind(kind_name).fields]
     conflicts = [get_open(tx, app.context.cipher, row.pair.id, field) for field in card_fields["conflicts"]]
+    work = WorkingSet(tx, app.context)
+    is_personal = app.context.kind(kind_name).personal
+    findings = audit_findings.of_pairs(tx, [row.pair.id] if card_fields["findings"] else [])
+    visible = (
+        on_display(app, work, row, next(iter(findings.get(row.pair.id, ())), None)) if is_personal else ""
+    )
+    outdated = describe_outdated(tx, app, [row], include_values) if visible in ("previous", "wrong") else {}
     return Card(
         **card_fields,
         kind_title=kind_title(app, kind_name),
@@ -242,9 +253,9 @@ def _build_card(tx: Transaction, app: App, row: PairRow, include_values: bool) -
         codes=coded_value_labels(app, kind_name),
         open={conflict.field: conflict.id for conflict in conflicts if conflict is not None},
         insurance=_insurance(tx, row),
-        display=visibility_of(WorkingSet(tx, app.context), row).display
-        if app.context.kind(kind_name).personal
-        else "",
+        display=visibility_of(work, row).display if is_personal else "",
+        visible=visible,
+        outdated=outdated.get(row.pair.id),
         remd_numbers=registry_numbers(tx, app.context, row),
         reasons=list(review_reasons(row.pair)),
         withheld_for=_withheld_for(app, row),

@@ -1,4 +1,4 @@
-"""Queries for the records that suspended links withhold."""
+"""Queries for the records that suspended links or conflicts hold."""
 
 from __future__ import annotations
 
@@ -34,6 +34,12 @@ def withheld_ids(
     rows = tx.execute(query.replace("?…", _NUMBERS), values).fetchall()
     rows += query_in(tx, query, values, _other_numbers(tx))
     return set(sorted({row[0] for row in rows})[:limit])
+
+
+def conflict_starts(tx: Transaction, ids: Sequence[int]) -> dict[int, float]:
+    """Return when each pair's oldest open conflict was detected."""
+    query = "SELECT pair, MIN(opened_at) FROM conflict WHERE state = 'open' AND pair IN (?…) GROUP BY pair"
+    return dict(query_in(tx, query, (), ids))
 
 
 def _other_numbers(tx: Transaction) -> list[bytes]:

@@ -25,7 +25,7 @@ from medmost.features.records.pairs.schemas import (
     ShowCard,
     ShowIdentity,
 )
-from medmost.i18n.formatting import format_value
+from medmost.i18n.formatting import compared_whole, format_value
 from medmost.i18n.journal_entries import copy_removed_at, record_history
 from medmost.web.filters import TASK_FILTERS, filter_query, parse_filters, return_address
 from medmost.web.guards import WebRequest, page_language
@@ -49,7 +49,7 @@ async def card(request: WebRequest, ports: Ports, pair: Id) -> Response[str]:
         "record.html",
         card=details,
         actions=RULES[Reason(details.hold)].actions if details.hold else ("check",),
-        field_rows=field_comparisons(details, lang) if show_values else [],
+        field_rows=field_comparisons(details, lang, compared_whole) if show_values else [],
         show_values=show_values,
         statuses=statuses,
         reports=await ports.run(ListRecordReports(pair, show_values))

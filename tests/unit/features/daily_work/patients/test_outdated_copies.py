@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from datetime import datetime
 from typing import Any
 
 import pytest
@@ -9,14 +10,18 @@ import pytest
 from medmost.dispatch import run
 from medmost.domain.record import Pair, SideState
 from medmost.domain.states import Presence
+from medmost.domain.values.moscow_time import MOSCOW
 from medmost.domain.visibility import shows_outdated_copy
+from medmost.features.administration.exports.schemas import Export
 from medmost.features.daily_work.patients.coverage import explain_coverage
 from medmost.features.daily_work.patients.schemas import ShowPatient
 from medmost.features.daily_work.status.collect import status
 from medmost.features.daily_work.tasks import snapshot
 from medmost.features.daily_work.tasks.schemas import ListTasks, ShowTask
-from medmost.features.records.pairs.schemas import ListPairs
+from medmost.features.records.pairs.cli import print_review_list
+from medmost.features.records.pairs.schemas import ListPairs, OutdatedCopy, ShowCard
 from medmost.features.rollout.stages.schemas import SetPause
+from medmost.i18n.journal_entries import record_history
 from medmost.store.controls import safety_stops
 from medmost.store.records import pairs
 from support.memory.app import mappings
@@ -92,6 +97,44 @@ async def test_list_of_outdated_copies_has_pages_and_filters(clinic: Clinic) -> 
     assert (await counted(clinic), await listed(limit=2)) == (3, ["a", "b"])
     assert await listed(after=first[0].pair) == ["b", "c"]
     assert (await listed(clinic=NORTH), await listed(kind="policy")) == (["a", "c"], [])
+
+
+@both_databases
+async def test_list_export_and_record_give_each_cause_and_age(
+    clinic: Clinic, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    for ref in ("a", "current"):
+        await deliver(clinic, ref, NORTH)
+    fail_results(clinic, "Исправлено")
+    await edit_result(clinic, "a", conclusion="Исправлено")
+    (row,) = await run(clinic.app, ListPairs(state="outdated"))
+    card = await run(clinic.app, ShowCard(row.pair))
+    copy = card.outdated
+    assert copy is not None
+    assert (card.visible, copy.cause, copy.last_error, row.outdated) == ("previous", "failing", "500", copy)
+    assert copy.next_attempt == card.deliveries[0].next
+    assert "failed" in [step.tone for step in record_history(card.story, row.pair, "en")]
+    assert (await run(clinic.app, ShowCard(row.pair + 1))).outdated is None
+
+    async def listed() -> OutdatedCopy | None:
+        return (await run(clinic.app, ListPairs(state="outdated")))[0].outdated
+
+    since = card.deliveries[0].since
+    clinic.clock.at = since + 5400
+    await clinic.env.database.write(
+        lambda tx: safety_stops.hold(tx, "MM-BRAKE-CHANGES", kind="result", at=clinic.clock.at)
+    )
+    stopped = await listed()
+    assert stopped is not None
+    assert (stopped.cause, stopped.age_seconds, stopped.next_attempt) == ("safety_stop", 5400, None)
+    await run(clinic.app, SetPause(paused=True, kind="result"))
+    exported = await run(clinic.app, Export("waiting", state="outdated", lang="en", labels=True))
+    cells = dict(zip(exported.columns, exported.rows[0], strict=True))
+    assert (cells["Reason"], cells["Age in hours"]) == ("sending is paused (500)", 1.5)
+    assert cells["Outdated since"] == datetime.fromtimestamp(int(since), MOSCOW).isoformat()
+    monkeypatch.setenv("MEDMOST_LANG", "en")
+    print_review_list(await run(clinic.app, ListPairs(state="outdated")))
+    assert {"paused", "(500)", "h)"} <= set(capsys.readouterr().out.split())
 
 
 async def test_overview_links_failing_corrections_to_the_list(clinic: Clinic) -> None:

@@ -10,18 +10,23 @@ from pathlib import Path
 import msgspec
 import pytest
 
+from medmost.auth import store as accounts
 from medmost.bootstrap import poll_metrics_callback
+from medmost.dispatch import run
+from medmost.domain.errors import MedmostError
 from medmost.domain.record import Side
 from medmost.features.daily_work.patients.coverage import explain_coverage
 from medmost.features.daily_work.status.conditions import current_conditions, save_activity
 from medmost.features.daily_work.status.live_counts_service import show_traffic
 from medmost.features.daily_work.status.schemas import ShowTraffic
+from medmost.features.reconciliation.audit.schemas import AuditNow
 from medmost.store.controls import safety_stops, stages
 from medmost.store.history import activity, incidents
 from support.console.server import CONFIG, Client, ConsoleEnv, app_of, console_env, policy
 from support.memory.app import ManualClock
 from support.memory.clinic import ANNA, FIRST, Clinic
 from support.memory.patients import result
+from support.memory.tasks import NORTH, SOUTH, deliver
 
 pytestmark = pytest.mark.slow
 
@@ -151,6 +156,30 @@ async def test_overview_explains_invisible_records_and_never_calls_them_in_sync(
         ("invalid", 1, "/tasks?cause=invalid"),
         ("paused", 1, "/stages"),
     }
+
+
+async def test_user_of_one_clinic_sees_no_figures_of_another(env: ConsoleEnv) -> None:
+    clinic = Clinic(env.backend, ManualClock())
+    await clinic.register(FIRST, ANNA)
+    await clinic.link(FIRST)
+    for oid in (NORTH, SOUTH):
+        await deliver(clinic, oid, oid)
+    await env.backend.database.write(lambda tx: accounts.set_organization(tx, "clerk", NORTH))
+    for role, expected in (("clerk", {NORTH}), ("viewer", {NORTH, SOUTH})):
+        async with env.browser(role) as client:
+            on_page = re.findall(r'data-clinic="([\d.]+)"', await fetch_page(client, "/clinics"))
+            in_api = [row["oid"] for row in (await client.request("GET", "/api/v1/clinics/activity"))[1]]
+        assert set(on_page) & {NORTH, SOUTH} == set(in_api) & {NORTH, SOUTH} == expected
+
+
+async def test_failed_audit_gives_its_reason_code_and_next_step(env: ConsoleEnv) -> None:
+    env.backend.emias.start_outage()
+    with pytest.raises(MedmostError) as failure:
+        await run(env.app, AuditNow())
+    async with env.browser("viewer") as client:
+        (text,) = texts(await fetch_page(client, "/runs/audit/1?lang=en"), r"data-failure>(.*?)</div>")
+    assert text.startswith(f"{failure.value.en} {failure.value.code}")
+    assert "Start a new run" in text
 
 
 async def test_charts_have_backlog_errors_and_outages(env: ConsoleEnv) -> None:

@@ -165,7 +165,9 @@ async def test_changed_name_is_one_task_with_two_steps(clinic: Clinic) -> None:
     clinic.clock.at += 3600
     await clinic.edit(next(iter(clinic.cards)), first_name="Евстигнея")
     (task,) = await run(clinic.app, ListTasks())
-    assert (task.parties, task.count, task.missing) == (["operator", "consent_officer"], 1, 1)
+    assert (task.parties, task.count, task.missing) == (["operator", "consent_officer"], 1, 0)
+    assert not await clinic.sends(FIRST, "Натрий")
+    assert [again.missing for again in await run(clinic.app, ListTasks())] == [1]
     ((pair, link),) = (await run(clinic.app, ShowTask(task.id))).links.items()
     await run(clinic.app, ReleasePair(pair=pair, check_only=True, actor="boris"))
     assert link == (await run(clinic.app, ShowTask(task.id))).links[pair]

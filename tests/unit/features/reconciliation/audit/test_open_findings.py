@@ -58,7 +58,7 @@ async def test_finding_is_shown_until_a_shift_lead_repairs_it(env: ConsoleEnv) -
     assert (task["cause"], task["detail"], task["exposed"]) == ("finding", "neither_changed", 1)
     page = await text(env, f"/pairs/{pair}", "operator")
     assert "not in sync" in page
-    assert "should see the current version" not in page
+    assert "The citizen sees this record" not in page
     assert "A shift lead can start the repair" in page
     assert "visible, may be outdated" in await text(env, f"/patients/{pair}")
     status = await run(env, "status")
@@ -76,7 +76,7 @@ async def test_finding_is_shown_until_a_shift_lead_repairs_it(env: ConsoleEnv) -
         assert (await form.submit(client))[1] == f"{path}?said=repaired"
     assert not is_spoiled(env)
     assert await tasks(env) == []
-    assert "should see the current version" in await text(env, f"/pairs/{pair}")
+    assert "The citizen sees this record" in await text(env, f"/pairs/{pair}")
 
 
 async def test_repair_is_refused_if_the_records_now_need_another_one(env: ConsoleEnv) -> None:

@@ -42,7 +42,7 @@ async def test_records_of_one_batch_have_their_own_outcomes(clinic: Clinic) -> N
         step = record_history(card.story[: batch + 1], card.pair, "en")[0]
         latest.append((step.what, step.tone, bool(step.correlation_id)))
     assert latest == [
-        ("Gosuslugi: change, failed, will retry", "", True),
+        ("Gosuslugi: change, failed, will retry", "failed", True),
         ("Gosuslugi: change, accepted", "delivered", True),
     ]
 
@@ -73,7 +73,7 @@ async def test_records_of_one_batch_have_their_own_outcomes(clinic: Clinic) -> N
 )
 def test_step_claims_only_what_its_entry_proves(entry: dict[str, Any], expected: str) -> None:
     (step,) = steps_of({"act": "claim" if "claimed" in entry else "answer", "side": "gosuslugi"} | entry)
-    assert (step.what, step.tone) == (expected, "")
+    assert (step.what, step.tone) == (expected, "failed" if "failed" in expected else "")
 
 
 def test_correlation_id_of_another_record_is_omitted() -> None:

@@ -101,7 +101,7 @@ class Population:
         if kind == "organization":
             return {"oid": organization, "parent_oid": None}
         if kind == "schedule":
-            return {"schedule_id": f"sch-{number}", "organization_oid": organization}
+            return {"schedule_id": f"sch-{number}", "organization_oid": organization, "to_date": None}
         if kind == "policy":
             identity = {"policy_number": policy_number(person), "snils": snils(100_000_000 + person)}
             return identity | {"birth_date": _birth_date(person).isoformat()}

@@ -29,7 +29,7 @@ from medmost.systems.settings import Channel
 from medmost.translation import Message
 from medmost.translation import gettext as _
 
-_CONNECTOR_PATHS = (ONLY_REMARKS, CONNECTOR_LABEL, f"{ADDED}.codings")
+_CONNECTOR_PATHS = (ONLY_REMARKS, CONNECTOR_LABEL, f"{ADDED}.closed", f"{ADDED}.codings")
 
 
 def systems_of(config: Config) -> dict[Side, SystemFile]:

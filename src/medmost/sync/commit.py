@@ -23,6 +23,7 @@ from medmost.sync.pairs.kept_copies import keeps_signature
 from medmost.sync.pairs.owners import related_numbers
 from medmost.sync.pairs.policy_changes import expedite_checks
 from medmost.sync.pairs.policy_identity import snapshot
+from medmost.sync.pairs.slot_copies import recheck_affected_slots
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.sync.stops import safety_stops
 from medmost.sync.waits import postpone, slot_waits, swaps
@@ -45,6 +46,7 @@ def finish(work: UnitOfWork, **entry: object) -> None:
     new_numbers = _new_numbers(rows)
     has_new_versions = bool(work.received) or any(map(work.has_new_version, rows))
     _save(work, **entry)
+    recheck_affected_slots(work, rows)
     changes = _changed_policies(work, [row for row in rows if row.patient_index])
     _review_identities(work, rows, changes, new_numbers)
     if has_new_versions:

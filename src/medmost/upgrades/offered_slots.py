@@ -1,5 +1,6 @@
-"""Close the walk-in slots, and the free slots of another time zone, that releases up to 0.11.0 have offered.
+"""Close the free slots that releases up to 0.11.0 have offered although citizens cannot book them.
 
+These releases indexed schedules and slots only for the booking hub.
 Visits are left to verification, whose safety stop lets a clinic in Moscow's zone confirm that zone first.
 """
 
@@ -8,6 +9,7 @@ from __future__ import annotations
 from functools import partial
 from typing import Final
 
+from medmost.domain.bookable import SCHEDULE
 from medmost.domain.read_purposes import READ
 from medmost.domain.record import Reading, Side
 from medmost.mapping.time_zones import is_other_zone
@@ -15,7 +17,9 @@ from medmost.store.records import pairs
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.commit import finish
+from medmost.sync.pairs.availability import index_batch, index_offers
 from medmost.sync.pairs.context import Context
+from medmost.sync.pairs.planning import plan_pair
 from medmost.sync.pairs.remap import remap_pair
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
@@ -23,6 +27,10 @@ from medmost.systems.fhir.normalize.directory import is_set_aside
 
 BATCH_SIZE: Final = 200
 _SLOT: Final = "slot"
+
+
+def index_schedules(tx: Transaction, context: Context, after: int) -> int | None:
+    return index_batch(tx, context.cipher, SCHEDULE, after)
 
 
 def close(tx: Transaction, context: Context, after: int) -> int | None:
@@ -34,15 +42,20 @@ def close(tx: Transaction, context: Context, after: int) -> int | None:
 
     ids = pairs.open_ids(tx, _SLOT, after, BATCH_SIZE)
     work = UnitOfWork(tx, context, READ.action)
-    for row in work.open_pairs(ids):
+    rows = work.open_pairs(ids)
+    for row in rows:
         source = row.pair.emias
         if (source.current or {}).get("status") != "free" or (doc := source.doc) is None:
             continue
         if doc.get("resourceType") == "Slot" and is_set_aside(doc):
             source.doc = doc | {"status": "busy-unavailable"}
         elif not is_other_zone(mapping.read(Side.EMIAS, doc).problems):
+            if plan_pair(work, row).merged.writes:
+                replan(work, row)
             continue
         remap_pair(row.pair, mapping, partial(apply_holds, row))
         replan(work, row)
     finish(work)
+    if not context.booking_enabled:
+        index_offers(tx, rows)
     return ids[-1] if len(ids) == BATCH_SIZE else None

@@ -50,6 +50,7 @@ STEPS: Final = (
     Step("upgrade.episodes", episodes.store_time, delays_start=True),
     Step("upgrade.acknowledgments", acknowledgments.convert, delays_start=True),
     Step("upgrade.linked_citizens", linked_citizens.count),
+    Step("upgrade.schedule_index", offered_slots.index_schedules),
     Step("upgrade.specialty_systems", specialty_systems.convert),
     Step("upgrade.links", held_pairs.review_unchecked_links),
     Step("upgrade.quarantine", held_pairs.reread_quarantined),

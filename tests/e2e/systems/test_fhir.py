@@ -107,7 +107,7 @@ async def test_clinic_data_round_trips_through_third_party_server(
             if kind == "vaccination":
                 simulator_fields["source_remarks"] = None  # only the FHIR mapping has this field
             if kind == "schedule":
-                simulator_fields["speciality_codings"] = None  # likewise
+                simulator_fields["speciality_codings"] = simulator_fields["closed_periods"] = None  # likewise
             assert reading.fields == simulator_fields, (kind, ref)
 
 

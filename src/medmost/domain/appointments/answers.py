@@ -16,6 +16,7 @@ from datetime import datetime
 from functools import cache
 from typing import Final
 
+from medmost.domain.bookable import Obstacle
 from medmost.domain.kinds import Kind
 from medmost.domain.record import Fields
 from medmost.translation import Message
@@ -63,6 +64,11 @@ UNDER_REVIEW: Final = Message(
     "The booking needs a review, or the policy's link has ended. Please book at the clinic.",
 )
 TIME_PASSED: Final = Message("Это время уже прошло.", "This time has already passed.")
+_OBSTACLES: Final[dict[str, Message]] = {
+    Obstacle.CLINIC_CLOSED: Message("Это подразделение закрыто.", "This branch is closed."),
+    Obstacle.NO_RECEPTION: Message("В этот день приём не ведётся.", "There is no reception on that day."),
+    Obstacle.AFTER_HORIZON: Message("Запись на этот день не открыта.", "That day is not open for booking."),
+}
 LATE: Final = "late"
 """The meaning of a request that medmost declines itself, because its time has passed."""
 _BY_MEANING: Final = {"slot_taken": SLOT_TAKEN, "unknown_parent": UNKNOWN_DATA, "duplicate": BOOKED_TWICE}
@@ -78,6 +84,7 @@ NO_NOTE: Final = ""
 _MOVE_TO_NOTE: Final = Message(
     "[Перенос на {time} отклонён: {reason}]", "[The move to {time} was rejected: {reason}]"
 )
+_BOOKING_NOTE: Final = Message("[Запись отклонена: {reason}]", "[The booking was rejected: {reason}]")
 _MOVE_NOTE: Final = Message("[Перенос отклонён: {reason}]", "[The move was rejected: {reason}]")
 _CANCELLATION_NOTE: Final = Message(
     "[Отмена отклонена: {reason}]", "[The cancellation was rejected: {reason}]"
@@ -88,6 +95,8 @@ def for_rejection(meaning: str | None, *, is_booking: bool) -> Message:
     """Return the sentence for a rejection by the clinic. The server's own text is for operators only."""
     if meaning == LATE:
         return NOT_AT_CLINIC if is_booking else TIME_PASSED
+    if meaning in _OBSTACLES and not is_booking:  # a booking gets it in `booking_note`
+        return _OBSTACLES[meaning]
     return _BY_MEANING.get(meaning or "", NOT_ACCEPTED if is_booking else CHANGE_NOT_ACCEPTED)
 
 
@@ -105,6 +114,11 @@ def move_note(requested: str | None, reason: Message) -> str:
     return _MOVE_TO_NOTE.format(time=f"{datetime.fromisoformat(requested):%d.%m.%Y %H:%M}", reason=reason).ru
 
 
+def booking_note(meaning: str | None) -> str | None:
+    """Return the note with a reason that cannot end a booking, because the previous release lacks it."""
+    return _BOOKING_NOTE.format(reason=_OBSTACLES[meaning]).ru if meaning in _OBSTACLES else None
+
+
 def cancellation_note(reason: Message) -> str:
     return _CANCELLATION_NOTE.format(reason=reason).ru
 
@@ -120,6 +134,6 @@ def without_notes(comment: str | None) -> str | None:
 
 @cache
 def _note_pattern() -> re.Pattern[str]:
-    templates = (note.ru for note in (_MOVE_TO_NOTE, _MOVE_NOTE, _CANCELLATION_NOTE))
+    templates = (note.ru for note in (_BOOKING_NOTE, _MOVE_TO_NOTE, _MOVE_NOTE, _CANCELLATION_NOTE))
     patterns = (r"[^\]]*".join(map(re.escape, re.split(r"\{\w+\}", template))) for template in templates)
     return re.compile(rf"\s*(?:{'|'.join(patterns)})")

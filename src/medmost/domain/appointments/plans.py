@@ -259,6 +259,7 @@ def _plan_portal_record(
     declined = pair.current_decline
     reason = answers.for_rejection(declined.meaning, is_booking=True) if declined else answers.READ_ONLY
     if _is_false_booking(situation) and (rejection := _rejection(pair, kind, reason, now)):
+        rejection[Side.GOSUSLUGI].note = answers.booking_note(declined.meaning if declined else None)
         result.writes = rejection
         result.foreign = False
 

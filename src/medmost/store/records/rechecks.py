@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Final
 
 from medmost.store.transaction import Transaction
@@ -25,6 +26,16 @@ def add_with_cause(tx: Transaction, kind: str, cause: str) -> None:
         "WHERE kind = ? AND cause = ? ON CONFLICT (pair, side) DO UPDATE SET due_at = 0"
     )
     tx.execute(query, (kind, str(cause)))
+
+
+def add_free_slots(tx: Transaction, spans: Sequence[tuple[str, int, int]]) -> None:
+    """Schedule an immediate new plan for the free slots of each schedule between two Unix times."""
+    query = (
+        "INSERT INTO pair_recheck (pair, side, due_at) SELECT pair, '', 0 FROM offer "
+        "WHERE kind = 'slot' AND under = ? AND at >= ? AND at < ? "
+        "ON CONFLICT (pair, side) DO UPDATE SET due_at = 0"
+    )
+    tx.executemany(query, spans)
 
 
 def take_due(tx: Transaction, now: float) -> list[tuple[int, str]]:

@@ -185,10 +185,10 @@ def handle_not_found(attempt: Attempt) -> None:
     Until its deadline, the create may still be applied. After that, it is treated as never applied.
     """
     assert attempt.target.sent is not None
-    # The booking's time has passed, and the clinic does not have the visit (rule: requests-expire).
-    if attempt.request.is_late:
+    # The booking's time is gone, and the clinic does not have the visit (rule: requests-expire).
+    if attempt.request.decline_reason:
         attempt.target.sent = None
-        late_requests.decline(attempt.pair)
+        late_requests.decline(attempt.pair, attempt.request.decline_reason)
         attempt.finish()
     elif attempt.request.op != "create" and not attempt.request.unconfirmed:
         # The read before an update or delete found nothing, as after a restore (rule: restored-system).

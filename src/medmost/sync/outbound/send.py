@@ -63,7 +63,7 @@ class OutboundRequest(msgspec.Struct, kw_only=True):
     retracts: bool = False  # it withdraws or cancels a patient's copy
     passes_trial: bool = False  # it withdraws a wrong copy, which a trial permits
     reads_for_notice: bool = False  # only read the booking, whose notice needs its values
-    is_late: bool = False  # only search for the booking, whose time has passed
+    decline_reason: str = ""  # only search for the booking, and decline it if the clinic does not have it
 
     @property
     def batch_op(self) -> str | None:

@@ -1,12 +1,12 @@
-"""Index of the EMIAS organizations, schedules and slots that patients can currently book.
+"""Index of the clinic's active organizations, schedules and free slots.
 
-The index is stored by `store.channels.availability`.
+The index is stored by `store.channels.availability`. `domain.bookable` decides which slots are offered.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterable
-from datetime import datetime, timedelta
+from datetime import datetime
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
@@ -21,6 +21,7 @@ from medmost.store.database import Database
 from medmost.store.records import pairs
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
+from medmost.sync.pairs.booking_terms import last_fields
 
 if TYPE_CHECKING:
     from medmost.sync.pairs.context import Context
@@ -37,7 +38,7 @@ def index_offers(tx: Transaction, rows: Iterable[PairRow]) -> None:
     """Update the availability index for these pairs."""
     bookable_rows = [row for row in rows if row.pair.kind in BOOKABLE_KINDS]
     if bookable_rows:
-        offers = {row.pair.id: offer_of(row) for row in bookable_rows}
+        offers = {row.pair.id: offer_of(row) or _unlisted_schedule(row) for row in bookable_rows}
         availability.save(
             tx,
             [offer for offer in offers.values() if offer is not None],
@@ -64,10 +65,19 @@ def offer_of(row: PairRow) -> Offer | None:
     if kind == "schedule" and fields["self_booking"] is not False:
         name = str(fields["schedule_id"])
         clinic = str(fields["organization_oid"])
-        return Offer(id_, kind, name, clinic, _open_until(fields), specialty_key(fields))
+        return Offer(id_, kind, name, clinic, open_until(fields), specialty_key(fields))
     if kind == "organization" and fields["active"]:
         return Offer(id_, kind, str(fields["oid"]))
     return None
+
+
+def _unlisted_schedule(row: PairRow) -> Offer | None:
+    """Return the entry of a schedule that is not open, so that its slots and its reopening can be found."""
+    if row.pair.kind != "schedule" or row.pair.closed or row.pair.emias.presence != Presence.HERE:
+        return None
+    fields = last_fields(row.pair)
+    name, clinic = (str(fields.get(field) or "") for field in ("schedule_id", "organization_oid"))
+    return Offer(row.pair.id, availability.UNLISTED, name, clinic, open_until(fields))
 
 
 def to_timestamp(text: str) -> int:
@@ -75,39 +85,30 @@ def to_timestamp(text: str) -> int:
     return int(datetime.fromisoformat(text).timestamp())
 
 
-def _open_until(schedule: Fields) -> int:
+def open_until(schedule: Fields) -> int:
     """Return the end of the schedule's last day in Moscow time as a Unix timestamp."""
-    if not schedule["to_date"]:
+    if not schedule.get("to_date"):
         return OPEN_END
     last_day = datetime.fromisoformat(f"{schedule['to_date']}T00:00:00+03:00")
-    return int((last_day + timedelta(days=1)).timestamp())
+    return int(last_day.timestamp()) + availability.DAY
 
 
 async def prepare_offers(context: Context, database: Database) -> None:
-    """Build the availability index from existing records, or clear it if booking is disabled.
+    """Build the availability index from existing records, before the booking hub first relies on it.
 
     An interrupted build restarts from the beginning at the next startup.
     """
     indexed = await database.read(lambda tx: settings.setting(tx, INDEXED_SETTING))
-    if not context.booking_enabled:
-        if indexed:
-            await database.write(_clear_offers)
-        return
-    if indexed:
+    if indexed or not context.booking_enabled:
         return
     for kind in BOOKABLE_KINDS:
         after: int | None = 0
         while after is not None:
-            after = await database.write(partial(_index_batch, cipher=context.cipher, kind=kind, after=after))
+            after = await database.write(partial(index_batch, cipher=context.cipher, kind=kind, after=after))
     await database.write(lambda tx: settings.set_setting(tx, INDEXED_SETTING, "1"))
 
 
-def _clear_offers(tx: Transaction) -> None:
-    availability.delete_all(tx)
-    settings.set_setting(tx, INDEXED_SETTING, "")
-
-
-def _index_batch(tx: Transaction, cipher: Cipher, kind: str, after: int) -> int | None:
+def index_batch(tx: Transaction, cipher: Cipher, kind: str, after: int) -> int | None:
     """Index the next batch of pairs. Return the last pair ID, or None if no pairs remain."""
     ids, last = pairs.page_at_side(tx, kind, Side.EMIAS.value, after, BATCH_SIZE)
     index_offers(tx, pairs.by_ids(tx, cipher, ids).values())

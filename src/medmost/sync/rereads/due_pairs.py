@@ -1,7 +1,7 @@
 """Plan or read the pairs whose time has come (`store.records.rechecks`).
 
-These are retained slots that have passed, slots that were rejected as taken, records that wait for a policy,
-closed pairs with an open task and the pairs of erased patients.
+These are slots that have passed, were rejected as taken or belong to a changed schedule, records that wait
+for a policy, closed pairs with an open task and the pairs of erased patients.
 """
 
 from __future__ import annotations

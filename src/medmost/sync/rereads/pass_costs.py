@@ -6,6 +6,7 @@ import math
 from collections.abc import Mapping
 from typing import Final
 
+from medmost.domain.bookable import CLOSABLE_KINDS
 from medmost.domain.horizon import DAY_SECONDS
 from medmost.domain.record import Side
 from medmost.domain.traffic.pass_costs import PassCost, ReportShape, cost_of_reports, cost_of_standalone
@@ -48,7 +49,7 @@ class CostEstimate:
         """Return the cost of a pass. `recent_days` replaces the setting."""
         kind = promise.kind
         now = self._context.clock.now()
-        if promise.group == "all":
+        if promise.group == "all" or kind in CLOSABLE_KINDS:
             return self._listing(tx, kind, 0)
         if promise.group == "recent":
             since = now - (recent_days or self._context.stated_times.recent_days) * DAY_SECONDS

@@ -1,16 +1,16 @@
-"""Stop offering a time that the clinic has rejected as taken, although medmost has it as free."""
+"""Stop offering a time that the clinic has rejected, although medmost has it as free."""
 
 from __future__ import annotations
 
 from typing import Final
 
+from medmost.domain.bookable import SCHEDULE, SLOT
 from medmost.domain.record import Fields, Side
 from medmost.store.channels import availability
-from medmost.store.records import pairs, rechecks
+from medmost.store.records import pair_queries, pairs, rechecks
 from medmost.sync.pairs.availability import offer_of
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 
-SLOT: Final = "slot"
 WITHHELD_SECONDS: Final = 300.0
 """The time after which a slot that the clinic still lists as free is offered again."""
 
@@ -26,3 +26,13 @@ def withhold_slot(work: UnitOfWork, visit: Fields) -> None:
         if context.booking_enabled:
             availability.save(work.tx, [], [row.pair.id])
             rechecks.add(work.tx, row.pair.id, work.now + WITHHELD_SECONDS)
+
+
+def reread_schedule(work: UnitOfWork, visit: Fields) -> None:
+    """Read the schedule of a visit whose reservation has found a closure that is not stored yet."""
+    context = work.context
+    withhold_slot(work, visit)
+    if SCHEDULE in context.mappings and (key := context.key_index(context.kind(SCHEDULE), visit)):
+        ids = pairs.ids_by_keys(work.tx, SCHEDULE, [key]).get(key, [])
+        for ref in pair_queries.emias_refs(work.tx, ids):
+            work.request_read(SCHEDULE, Side.EMIAS, ref)

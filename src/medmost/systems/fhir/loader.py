@@ -87,7 +87,9 @@ class GraphLoader:
         for by, type_ in dict.fromkeys((lookup.by, lookup.type) for lookup in wanted):
             group = [lookup for lookup in wanted if (lookup.by, lookup.type) == (by, type_)]
             if by == "flag":
-                found = await self._client.find_optional(type_, [lookup.value for lookup in group], until)
+                found = await self._client.find_optional(
+                    type_, [lookup.value for lookup in group], until, self.log
+                )
                 graph.loaded |= {Lookup(by, type_, str(entry.get("id"))): [entry] for entry in found}
                 continue
             if type_ in RESTRICTING_TYPES:

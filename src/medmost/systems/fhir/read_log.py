@@ -62,6 +62,17 @@ class ReadLog:
     async def has_type(self, type_: str) -> bool:
         return type_ in self._types or await self._has_any([f"read:{type_}"])
 
+    async def set_closed(self, type_: str, ids: Collection[str], closed: set[str]) -> None:
+        """Record which of the resources that were just read are closed."""
+        recorded = await self.closed(type_, ids)
+        await self._add([f"closed:{type_}/{id_}" for id_ in closed - recorded])
+        if self.store is not None:
+            await self.store.remove_members([f"closed:{type_}/{id_}" for id_ in recorded - closed])
+
+    async def closed(self, type_: str, ids: Collection[str]) -> set[str]:
+        """Return those of the resources that were closed when they were last read."""
+        return {key.partition("/")[2] for key in await self._owners([f"closed:{type_}/{id_}" for id_ in ids])}
+
     async def add_slots_of(self, schedules: Collection[str]) -> None:
         await self._add([f"slots:{schedule}" for schedule in schedules])
 

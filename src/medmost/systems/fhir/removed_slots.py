@@ -12,15 +12,16 @@ from urllib.parse import urlencode
 
 import structlog
 
+from medmost.domain.bookable import Obstacle, Period, Terms, day_at, find_obstacle
 from medmost.domain.errors import MedmostError
 from medmost.domain.record import Doc
 from medmost.domain.slot_log import MAX_VISIT
 from medmost.systems.error_mapping import may_be_rejection
 from medmost.systems.fhir.bundles import member
 from medmost.systems.fhir.client import UNSUPPORTED, FhirClient
-from medmost.systems.fhir.datatypes import UnreadableError, day_of, descendants, instant
+from medmost.systems.fhir.datatypes import UnreadableError, descendants, instant
 from medmost.systems.fhir.graph import parse_reference
-from medmost.systems.fhir.normalize.closed_actors import ends_before, has_closed_actor
+from medmost.systems.fhir.normalize.closed_actors import closed_periods, last_day_of
 from medmost.systems.fhir.normalize.owners import objects
 from medmost.systems.fhir.normalize.visit_roles import Role, role_of
 from medmost.systems.fhir.read_log import ReadLog, whole_hours
@@ -53,31 +54,45 @@ class RemovedSlots:
         self._fetched = fetched
         self._missing = defaultdict[str, set[str]](set)  # the IDs that a search has not found, by type
 
-    async def bookable(self, slots: list[Doc]) -> list[Doc]:
-        """Return the Slots that are not removed, and that do not start after their Schedule's horizon."""
-        found = []
-        for slot in await self.exclude_from(slots):
-            horizons = (schedule.get("planningHorizon") for schedule in await self._targets(slot, "Schedule"))
-            if not any(ends_before(horizon, day_of(str(slot.get("start")))) for horizon in horizons):
-                found.append(slot)
-        return found
+    async def obstacles(self, schedules: set[str], start: datetime) -> dict[str, Obstacle | None]:
+        """Return why a time cannot be booked in each existing one of these Schedules, by reference."""
+        found = await self._targets(_as_references(schedules), "Schedule")
+        await self._load_actors([schedule for schedule in found if schedule.get("active") is not False])
+        day = day_at(start.timestamp())
+        return {_reference_to(schedule): find_obstacle(self._terms(schedule), day) for schedule in found}
+
+    def _terms(self, schedule: Doc) -> Terms:
+        resolve = partial(self._resolve, container=schedule)
+        owners = [resolve(reference) for reference in self._owners(schedule)]
+        return Terms(
+            is_clinic_closed=bool(owners) and all(owner.get("active") is False for owner in owners),
+            closed_periods=(Period(),)
+            if schedule.get("active") is False
+            else closed_periods(schedule, resolve),
+            last_day=last_day_of(schedule.get("planningHorizon")),
+        )
+
+    def _owners(self, schedule: Doc) -> list[Doc]:
+        """Return the reference to the organization of a Schedule's first Location, if it names one."""
+        actors = (self._resolve(reference, schedule) for reference in objects(schedule.get("actor")))
+        room = next((actor for actor in actors if actor.get("resourceType") == "Location"), {})
+        return objects(room.get("managingOrganization"))
 
     async def exclude_from(self, slots: list[Doc]) -> list[Doc]:
-        """Return the Slots that are neither retracted nor in an inactive or closed Schedule."""
+        """Return the Slots that are neither retracted nor closed on their day. A horizon removes no Slot."""
         schedules = await self._targets(slots, "Schedule")
         await self._load_actors([schedule for schedule in schedules if schedule.get("active") is not False])
-        today = day_of(self._client.server_time.now().isoformat())
-        inactive = {
-            _reference_to(schedule)
-            for schedule in schedules
-            if schedule.get("active") is False
-            or has_closed_actor(schedule, partial(self._resolve, container=schedule), today)
+        terms = {
+            _reference_to(schedule): self._terms(schedule)._replace(last_day="") for schedule in schedules
         }
-        return [
-            slot
-            for slot in slots
-            if slot.get("status") != RETRACTED and inactive.isdisjoint(self._references(slot, "Schedule"))
-        ]
+
+        def is_closed(slot: Doc) -> bool:
+            day = day_at((instant(slot.get("start")) or self._client.server_time.now()).timestamp())
+            return any(
+                find_obstacle(terms[name], day) for name in terms.keys() & self._references(slot, "Schedule")
+            )
+
+        return [slot for slot in slots if slot.get("status") != RETRACTED and not is_closed(slot)]
 
     async def _load_actors(self, schedules: list[Doc]) -> None:
         """Read the resources that can close these Schedules, and the people and places that they imply."""
@@ -90,6 +105,7 @@ class RemovedSlots:
         places = [post.get("location") for post in posts if len(objects(post.get("location"))) == 1]
         has_places = all(self._references(entry, "Location") for entry in actors)
         await self._readable(actors if has_places else [actors, places], "Location")
+        await self._readable([self._owners(schedule) for schedule in schedules], "Organization")
 
     async def _readable(self, value: object, type_: str) -> list[Doc]:
         """Like `_targets`, but omit the resources that fail, because an unreadable flag closes nothing."""
@@ -98,7 +114,7 @@ class RemovedSlots:
         try:
             if type_ != "HealthcareService":  # no other request needs access to services
                 return await self._targets(value, type_)
-            found = await self._client.find_optional(type_, sorted(ids), self._until)
+            found = await self._client.find_optional(type_, sorted(ids), self._until, self._read_log)
             self._fetched |= {_reference_to(resource): resource for resource in found}
         except MedmostError as error:
             if not may_concern_one_record(error):

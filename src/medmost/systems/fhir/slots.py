@@ -11,6 +11,7 @@ from contextlib import suppress
 from datetime import timedelta
 from functools import partial
 
+from medmost.domain.bookable import Obstacle
 from medmost.domain.errors import Refused, Stale
 from medmost.domain.record import Doc, Side
 from medmost.domain.slot_log import expiry
@@ -21,7 +22,7 @@ from medmost.systems.fhir.datatypes import descendants, instant
 from medmost.systems.fhir.graph import Target, parse_reference
 from medmost.systems.fhir.normalize.directory import is_set_aside
 from medmost.systems.fhir.read_log import LoggedSlot, ReadLog
-from medmost.systems.fhir.removed_slots import DOCTOR_TYPES, RemovedSlots
+from medmost.systems.fhir.removed_slots import DOCTOR_TYPES, RETRACTED, RemovedSlots
 from medmost.translation import gettext as _
 
 RESERVATION = "urn:medmost:booking"
@@ -100,10 +101,12 @@ class Slots:
         """Return the appointment's Slot as it must be stored, or None if there is no Slot at that time.
 
         `owner` identifies the booking. Raises `Refused` with the meaning `slot_taken` if no Slot is free,
-        and without a meaning if the appointment is longer than the free ones.
+        and without a meaning if the time cannot be booked or the appointment is longer than the free Slots.
         """
         removed = RemovedSlots(self._client, self._log, fetched, until)
-        slots = await removed.bookable(await self._candidates(appointment, schedules, until))
+        slots = await self._bookable(
+            appointment, await self._candidates(appointment, schedules, until), removed
+        )
         if not slots:
             return None
         taken = await self._taken([slot["id"] for slot in slots], appointment, owner, until)
@@ -122,6 +125,18 @@ class Slots:
             raise self._misfit_error()
         raise self._taken_error()
 
+    async def _bookable(self, appointment: Doc, slots: list[Doc], removed: RemovedSlots) -> list[Doc]:
+        """Return the Slots whose time can be booked. Raise `Refused` if none of the Schedules allows it."""
+        slots = [slot for slot in slots if slot.get("status") != RETRACTED]
+        sources = [slot.get("schedule") for slot in slots] or appointment.get("supportingInformation")
+        names = {f"Schedule/{target.id}" for target in self._targets(sources, "Schedule")}
+        start = instant(appointment.get("start"))
+        obstacles = await removed.obstacles(names, start) if start else {}
+        closed = {name.partition("/")[2]: obstacle for name, obstacle in obstacles.items() if obstacle}
+        if closed and len(closed) == len(names) and not self._has_ended(appointment):
+            raise self._closed_error(min(closed.values()))
+        return [slot for slot in slots if not self._is_in(slot, set(closed))]
+
     async def reserve(
         self, appointment: Doc, owner: str, fetched: dict[str, Doc], until: float, *, is_move: bool
     ) -> Doc | None:
@@ -131,6 +146,7 @@ class Slots:
             raise rejection_error(self._side, RemoteError("joint-visit", reason))
         schedules = await self._schedules(appointment, fetched, until)
         if not self._expects_slots and await self._uses_slots(appointment, schedules, until) is False:
+            await self._bookable(appointment, [], RemovedSlots(self._client, self._log, fetched, until))
             return None
         if slot := await self._reserve(appointment, schedules, owner, fetched, until):
             self._expects_slots = True
@@ -194,6 +210,10 @@ class Slots:
     def _taken_error(self) -> Refused:
         reason = _("The slot is already taken").ru
         return rejection_error(self._side, RemoteError("slot-taken", reason, means="slot_taken"))
+
+    def _closed_error(self, obstacle: Obstacle) -> Refused:
+        reason = _("The schedule takes no bookings for this day").ru
+        return rejection_error(self._side, RemoteError(obstacle.value, reason))
 
     def _misfit_error(self) -> Refused:
         reason = _("The visit does not fit into one slot of the schedule").ru

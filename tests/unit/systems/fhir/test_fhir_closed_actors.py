@@ -136,7 +136,7 @@ async def test_slot_after_the_last_day_of_the_horizon_is_not_booked(end: str, is
     try:
         await clinic.create("visit", BOOKING | place(1, "09:00"))
     except Refused as error:
-        assert error.means == "slot_taken"  # noqa: PT017  # only one case raises
+        assert (error.said, error.means) == ("after-horizon", None)  # noqa: PT017  # only one case raises
     assert bool(clinic.server.written) == is_booked
 
 

@@ -62,6 +62,12 @@ async def assert_taken(clinic: FhirClinic, clock: str, **fields) -> None:
     assert (caught.value.means, clinic.server.written) == ("slot_taken", [])
 
 
+async def assert_closed(clinic: FhirClinic, clock: str, **fields) -> None:
+    with pytest.raises(Refused) as caught:
+        await clinic.create("visit", BOOKING | place(1, clock) | fields)
+    assert (caught.value.said, clinic.server.written) == ("no-reception", [])
+
+
 async def test_new_ids_take_over_the_copies_without_a_safety_stop(tmp_path: Path) -> None:
     clocks = [f"{hour:02}:{minute:02}" for hour in range(7, 22) for minute in (0, 15, 30, 45)]
     clinic = FhirClinic(*offices(), *(slot_of(1, clock) for clock in clocks))
@@ -368,7 +374,7 @@ async def test_slots_of_an_inactive_schedule_are_removed(participants: list[dict
     clinic = FhirClinic(*offices(), *visit(*participants), slot_of(1, "09:15"), slot_of(1, "09:30"))
     clinic.put(schedule(1) | {"active": False}, NEW_SCHEDULE, new_slot("09:00"), new_slot("09:15"))
     await assert_taken(clinic, "09:00")
-    await assert_taken(clinic, "09:30", schedule_id=None)
+    await assert_closed(clinic, "09:30", schedule_id=None)
     await clinic.create("visit", BOOKING | place(1, "09:15") | {"schedule_id": None})
     assert clinic.server.written[-1]["slot"] == [ref("Slot/new-s1-0915")]
 
@@ -448,7 +454,7 @@ async def test_schedule_that_is_closed_during_a_reservation_accepts_no_booking()
             clinic.put(schedule(1) | {"active": False}, slot_of(1, "09:00") | {"comment": "Отпуск"})
 
     clinic.server.before = close_schedule
-    await assert_taken(clinic, "09:00")
+    await assert_closed(clinic, "09:00")
 
 
 async def test_latest_of_many_schedules_is_searched_before_it_is_recorded() -> None:

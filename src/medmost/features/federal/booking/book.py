@@ -18,6 +18,7 @@ import msgspec
 import structlog
 
 from medmost.domain import routes
+from medmost.domain.bookable import OBSTACLE_CODES
 from medmost.domain.errors import Refused
 from medmost.domain.reasons import is_held
 from medmost.domain.record import POLICY, Fields, Side
@@ -222,6 +223,8 @@ class BookingHandler:
             return BookingReply("not_found")
         if at <= self._context.clock.now():
             return BookingReply("time_passed")
+        if self._directory.obstacle(tx, schedule_fields, at):
+            return BookingReply("not_found")
         if slot is None:
             return BookingReply("slot_taken")
         if not may_send:
@@ -508,11 +511,11 @@ def _has_responded(result: Outcome) -> bool:
 
 
 def _was_overtaken(result: Outcome | None) -> bool:
-    """Return whether a call failed because the clinic had already entered or changed the visit."""
+    """Return whether a call failed because the clinic had already entered, changed or closed the visit."""
     if result is None:
         return False
     if isinstance(result.error, Refused):
-        return result.error.means == "duplicate"
+        return result.error.means == "duplicate" or result.error.said in OBSTACLE_CODES
     return result.result in (SendResult.SEEN, SendResult.DUPLICATE_KEY)
 
 

@@ -10,12 +10,12 @@ import msgspec
 
 from medmost.domain.record import Fields
 from medmost.domain.states import Presence
-from medmost.features.federal.booking.places import stored_organizations
 from medmost.features.federal.booking.posts import DISTRICT_POSTS, Posts, is_general_polyclinic
 from medmost.store.channels import availability
 from medmost.store.channels.availability import Offer
 from medmost.store.records import pairs
 from medmost.store.transaction import Transaction
+from medmost.sync.pairs.booking_terms import closed_organizations
 from medmost.sync.pairs.context import Context
 
 CACHE_SECONDS: Final = 10.0
@@ -120,8 +120,10 @@ class Clinics:
         chains, offices = self._chains(tx, set(oids))
         return _by_name(offices[oid] for oid in chains if oid in offices)
 
-    def is_closed(self, tx: Transaction, oid: str) -> bool:
-        return not availability.by_names(tx, "organization", [oid]) and bool(self._closed(tx, [oid]))
+    def closed(self, tx: Transaction, oids: set[str]) -> frozenset[str]:
+        """Return those of these organizations that are known to be closed or deleted."""
+        active = {offer.name for offer in availability.by_names(tx, "organization", oids)}
+        return closed_organizations(tx, self._context, oids - active)
 
     def chain(self, tx: Transaction, oid: str) -> list[str]:
         """Return an organization followed by its parents."""
@@ -151,13 +153,9 @@ class Clinics:
             organizations=_by_name(offices[oid] for oid in specialities if oid in offices),
             chains=chains,
             families=families,
-            closed=self._closed(tx, chains.keys() - offices.keys()),
+            closed=closed_organizations(tx, self._context, chains.keys() - offices.keys()),
             district=frozenset(oid for oid in specialities if district.intersection(chains[oid])),
         )
-
-    def _closed(self, tx: Transaction, oids: Iterable[str]) -> frozenset[str]:
-        units = stored_organizations(tx, self._context, oids)
-        return frozenset(oid for oid, fields in units.items() if fields.get("active") is False)
 
     def _offices(self, tx: Transaction, oids: Iterable[str]) -> dict[str, Fields]:
         records = self._records.load(tx, availability.by_names(tx, "organization", oids))

@@ -12,12 +12,11 @@ import msgspec
 from medmost.domain.errors import Refused
 from medmost.domain.record import Fields, Side
 from medmost.domain.specialties import CODINGS, POST, specialty_key
-from medmost.domain.states import Presence
 from medmost.features.federal.booking.posts import Post, Posts, load_posts
 from medmost.store.channels import availability
 from medmost.store.database import Database
-from medmost.store.records import pairs
-from medmost.store.transaction import Transaction, query_in
+from medmost.store.transaction import Transaction
+from medmost.sync.pairs.booking_terms import last_known
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.directory import ORGANIZATION
 from medmost.systems.contract import System
@@ -78,35 +77,6 @@ def _is_same_word(first: str, second: str) -> bool:
     """Compare two words. A word that ends with a period can abbreviate the other."""
     orders = ((first, second), (second, first))
     return first == second or any(short[-1] == "." and full.startswith(short[:-1]) for short, full in orders)
-
-
-def stored_organizations(tx: Transaction, context: Context, oids: Iterable[str]) -> dict[str, Fields]:
-    """Return the last known fields of organizations by OID. A deleted organization is not `active`."""
-    return _last_known(tx, context, ORGANIZATION, "oid", oids)
-
-
-def _last_known(
-    tx: Transaction, context: Context, kind: str, field: str, names: Iterable[str]
-) -> dict[str, Fields]:
-    """Return the last known fields of the records whose key, `field`, has one of these values."""
-    keys = {key: name for name in names if (key := context.key_index(context.kind(kind), {field: name}))}
-    ids = _keys_by_pair(tx, kind, sorted(keys))
-    records: dict[str, Fields] = {}
-    for row in pairs.without_locks(tx, context.cipher, ids):
-        id_ = row.pair.id
-        state = row.pair.emias
-        fields = state.current or state.baseline or {}
-        if state.presence == Presence.GONE:
-            records.setdefault(keys[ids[id_]], fields | {"active": False})
-        else:
-            records[keys[ids[id_]]] = fields
-    return records
-
-
-def _keys_by_pair(tx: Transaction, kind: str, keys: list[bytes]) -> dict[int, bytes]:
-    """Return the pairs with these keys, including closed pairs. Live keys have a separate index."""
-    query = "SELECT id, key_index FROM pair WHERE kind = ? AND key_index IN (?…) AND key_live = "
-    return {id_: key for live in "10" for id_, key in query_in(tx, query + live, (kind,), keys)}
 
 
 def _doctor_in_visit(visit: Fields, schedules: Iterable[Fields]) -> Fields:
@@ -175,7 +145,7 @@ class Places:
         """Return the visit's doctor as the fields of a schedule, or None if the visit names no doctor."""
 
         def load(names: list[str]) -> list[Fields]:
-            return list(_last_known(tx, self._context, "schedule", "schedule_id", names).values())
+            return list(last_known(tx, self._context, "schedule", names).values())
 
         snils = visit.get("doctor_snils")
         for schedule in load([str(visit["schedule_id"])] if visit.get("schedule_id") else []):
@@ -197,7 +167,7 @@ class Places:
 
     async def _organization(self, oid: str) -> Fields:
         """Return an organization's fields. A visit can be read before its new organization is polled."""
-        stored = await self._database.read(lambda tx: stored_organizations(tx, self._context, [oid]))
+        stored = await self._database.read(lambda tx: last_known(tx, self._context, ORGANIZATION, [oid]))
         if oid in stored:
             return stored[oid]
         mapping = self._context.mappings[ORGANIZATION]

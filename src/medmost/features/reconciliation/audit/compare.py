@@ -15,6 +15,7 @@ from pathlib import Path
 import msgspec
 import structlog
 
+from medmost.domain.bookable import SLOT
 from medmost.domain.errors import Refused, Transient
 from medmost.domain.kinds import Kind
 from medmost.domain.record import BOTH, Side
@@ -41,6 +42,7 @@ from medmost.features.reconciliation.audit.known_state import (
     refine_finding_type,
     under_previous_numbers,
 )
+from medmost.features.reconciliation.audit.marked_results import closed_slots
 from medmost.features.reconciliation.audit.reservations import leaked_slot_findings
 from medmost.features.reconciliation.audit.scan import RecordLoader
 from medmost.features.reconciliation.audit.schemas import (
@@ -202,6 +204,13 @@ class Classifier:
 
     async def classify_batch(self, kind: Kind, counts: KindCounts, batch: Sequence[ComparedObject]) -> None:
         """Count the mismatches that the stored pairs explain, and add the others to the candidates."""
+        if kind.name == SLOT:
+            closed = await self._database.read(partial(closed_slots, context=self._context, mismatches=batch))
+            others = [
+                item for item in batch if item.what != "differing" or item.refs[Side.GOSUSLUGI] not in closed
+            ]
+            counts.increment("level", len(batch) - len(others))
+            batch = others
         locations = [location for mismatch in batch for location in _locations(mismatch)]
         known = await self._database.read(partial(find_known_pairs, kind=kind.name, locations=locations))
         unknown = []

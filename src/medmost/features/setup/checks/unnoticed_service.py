@@ -10,6 +10,7 @@ from functools import partial
 from typing import Final, get_args
 
 from medmost.app import App
+from medmost.domain.bookable import CLOSABLE_KINDS
 from medmost.domain.record import Side
 from medmost.domain.rereads import Group
 from medmost.features.setup.checks.findings import FindingsBuilder
@@ -113,7 +114,10 @@ def _promise(app: App, groups: list[Age], system: SystemFile) -> Message:
     if groups[0].limit_seconds is None:
         return _("only a manual audit finds them")
     days = app.config.audit.recent_days
-    times = [_WITHIN[age.group].format(time=_duration(age.limit_seconds or 0.0), days=days) for age in groups]
+    within = _WITHIN
+    if groups[0].kind in CLOSABLE_KINDS:
+        within = _WITHIN | {"recent": _("{time} for a closure or a reopening")}
+    times = [within[age.group].format(time=_duration(age.limit_seconds or 0.0), days=days) for age in groups]
     return _("they are noticed within {times}").format(times=join(", ", times))
 
 

@@ -22,6 +22,11 @@ fields:
   - {name: from_date, emias: {at: planningHorizon.start}}
   - {name: to_date, emias: {at: planningHorizon.end}}
   - {name: self_booking, emias: {at: active}}
+  - name: closed_periods # from the flags of the actors, and the periods of the doctor's PractitionerRoles
+    title: {ru: Периоды без приёма, en: Periods without reception}
+    fhir: Schedule.actor
+    data: none
+    emias: {at: medmost.closed, as: text}
 sample:
   emias:
     resourceType: Schedule

@@ -8,8 +8,9 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Callable
 from contextlib import suppress
-from datetime import date
+from datetime import date, timedelta
 
+from medmost.domain.bookable import Period
 from medmost.domain.record import Doc
 from medmost.systems.fhir.bundles import member
 from medmost.systems.fhir.datatypes import UnreadableError, descendants, period_days
@@ -19,27 +20,40 @@ Resolve = Callable[[Doc], Doc]
 """Returns the target of a reference, or only its `resourceType` if it cannot be read."""
 
 
-def has_closed_actor(schedule: Doc, resolve: Resolve, today: str) -> bool:
+def closed_periods(schedule: Doc, resolve: Resolve) -> tuple[Period, ...]:
+    """Return the days on which a Schedule has no working doctor, room, building or service."""
+    actors = (resolve(reference) for reference in objects(schedule.get("actor")))
+    roles = (actor for actor in actors if actor.get("resourceType") == "PractitionerRole")
+    limits = sorted({day for role in roles for day in _days_of(role.get("period")) if day})
+    periods: list[Period] = []
+    for since, until in zip(["", *limits], [*limits, ""], strict=True):
+        if _has_closed_actor(schedule, resolve, since):
+            continues = periods and periods[-1].until == since
+            periods.append(Period(periods.pop().since if continues else since, until))
+    return tuple(periods)
+
+
+def _has_closed_actor(schedule: Doc, resolve: Resolve, day: str) -> bool:
     """Return whether all doctors of a Schedule are closed, or all of its rooms, buildings or services."""
     actors = [resolve(reference) for reference in objects(schedule.get("actor"))]
     if not any(actor.get("resourceType") == "Location" for actor in actors):
-        working = [actor for actor in actors if not is_closed(actor, resolve, today)]
+        working = [actor for actor in actors if not is_closed(actor, resolve, day)]
         implied = (objects(actor.get("location")) for actor in working)
         actors += [resolve(places[0]) for places in implied if len(places) == 1]
     groups = defaultdict[str, list[bool]](list)
     for actor in actors:
-        groups[_group_of(actor, actors, resolve)].append(is_closed(actor, resolve, today))
+        groups[_group_of(actor, actors, resolve)].append(is_closed(actor, resolve, day))
     return any(all(flags) for group, flags in groups.items() if group)
 
 
-def is_closed(actor: Doc, resolve: Resolve, today: str) -> bool:
+def is_closed(actor: Doc, resolve: Resolve, day: str) -> bool:
     match actor.get("resourceType"):
         case "Location":
             return actor.get("status") in ("inactive", "suspended")
         case "PractitionerRole":
             person = _practitioner_of(actor, resolve)
             is_inactive = actor.get("active") is False or person.get("active") is False
-            return is_inactive or ends_before(actor.get("period"), today)
+            return is_inactive or not _days_of(actor.get("period")).holds(day)
         case "Practitioner" | "HealthcareService":
             return actor.get("active") is False
     return False
@@ -71,9 +85,20 @@ def _practitioner_of(role: Doc, resolve: Resolve) -> Doc:
     return next((resolve(reference) for reference in objects(role.get("practitioner"))), {})
 
 
-def ends_before(period: object, day: str) -> bool:
-    """Return whether a Period has a valid last day that precedes `day`."""
+def last_day_of(period: object) -> str:
+    """Return the last day of a FHIR Period, or an empty string if it has no valid one."""
+    return _day_of(period, "end")
+
+
+def _days_of(period: object) -> Period:
+    last_day = last_day_of(period)
+    has_end = last_day not in ("", date.max.isoformat())
+    until = (date.fromisoformat(last_day) + timedelta(days=1)).isoformat() if has_end else ""
+    return Period(_day_of(period, "start"), until)
+
+
+def _day_of(period: object, name: str) -> str:
     with suppress(UnreadableError, ValueError):
-        for last_day in filter(None, (period_days(entry).get("end") for entry in objects(period))):
-            return date.fromisoformat(last_day).isoformat() < day
-    return False
+        for day in filter(None, (period_days(entry).get(name) for entry in objects(period))):
+            return date.fromisoformat(day).isoformat()
+    return ""

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from functools import partial
 
+from medmost.domain.bookable import format_periods
 from medmost.domain.record import Doc
 from medmost.domain.specialties import ROLE, format_codings
 from medmost.systems.adapter.record import ADDED
@@ -24,7 +25,7 @@ from medmost.systems.fhir.datatypes import (
 )
 from medmost.systems.fhir.graph import Graph, Normalized
 from medmost.systems.fhir.identifiers import CLINICS, INN, OGRN, SCHEDULE, current_identifier, put_first
-from medmost.systems.fhir.normalize.closed_actors import ends_before, has_closed_actor, is_closed
+from medmost.systems.fhir.normalize.closed_actors import closed_periods, is_closed, last_day_of
 from medmost.systems.fhir.normalize.owners import objects
 from medmost.systems.fhir.normalize.participants import current_posts, is_vacant_role
 from medmost.systems.fhir.normalize.places import name_room, of_type, workplaces
@@ -106,11 +107,13 @@ def _doctor_posts(schedule: Doc, graph: Graph) -> set[str]:
 
 
 def _apply_closures(doc: Doc, actors: list[Doc], graph: Graph) -> None:
-    """Close a Schedule whose doctor, room or service is closed, or else put the working ones first."""
+    """List the days on which a Schedule is closed. Deactivate it, or else put the working actors first."""
     resolve = partial(graph.resolve_flag, container=doc)
-    if doc.get("active") is False or ends_before(doc.get("planningHorizon"), graph.today):
+    if doc.get("active") is False or "" < last_day_of(doc.get("planningHorizon")) < graph.today:
         return
-    if has_closed_actor(doc, resolve, graph.today):
+    if periods := closed_periods(doc, resolve):
+        doc[ADDED] = doc.get(ADDED, {}) | {"closed": format_periods(periods)}
+    if any(period.holds(graph.today) and not period.until for period in periods):
         doc["active"] = False
     else:
         actors[:] = sorted(actors, key=lambda actor: is_closed(resolve(actor), resolve, graph.today))

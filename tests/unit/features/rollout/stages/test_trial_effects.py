@@ -30,7 +30,7 @@ UNLINKED = "7756410834100002"
 async def desk(tmp_path, monkeypatch):
     monkeypatch.setattr(sliced, "audit", partial(sliced.audit, pauses=(0.0, 0.0, 0.0)))
     async with front_desk(tmp_path) as opened:
-        opened.enter(EMIAS, "schedule", schedule_id="sch-20417", organization_oid=CLINIC)
+        opened.enter(EMIAS, "schedule", schedule_id="sch-20417", organization_oid=CLINIC, to_date=None)
         await opened.env.synchronize()
         opened.env.skip_waits()
         object.__setattr__(opened.env.context, "ignored_entry_fields", frozenset(opened.settings.set_aside))

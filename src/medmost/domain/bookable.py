@@ -1,0 +1,96 @@
+"""Decide whether a time can be booked, and why not (rule: offered-is-bookable).
+
+Offers, bookings and moves call `find_obstacle` on every channel. Self-booking and the limits by age, sex and
+attachment concern the person who books, so they are no part of this decision.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from datetime import date, datetime
+from typing import Final, NamedTuple
+
+from medmost.domain.record import Fields
+from medmost.domain.states import FastStrEnum
+from medmost.domain.values.moscow_time import MOSCOW
+
+ORGANIZATION: Final = "organization"
+SCHEDULE: Final = "schedule"
+SLOT: Final = "slot"
+CLOSABLE_KINDS: Final = (ORGANIZATION, SCHEDULE)
+"""The kinds whose records can close a slot. Verification counts them as recent until they end."""
+CLOSED_PERIODS: Final = "closed_periods"
+"""The field of a schedule with the days on which its doctor, room or service does not work."""
+_HORIZON: Final = ("from_date", "to_date")
+
+
+class Obstacle(FastStrEnum):
+    """The reason why a time cannot be booked. The value is the code of the rejection."""
+
+    CLINIC_CLOSED = "clinic-closed"
+    NO_RECEPTION = "no-reception"
+    AFTER_HORIZON = "after-horizon"
+
+
+OBSTACLE_CODES: Final = frozenset(obstacle.value for obstacle in Obstacle)
+
+
+class Period(NamedTuple):
+    """The days from `since` up to but excluding `until`, as ISO dates. An empty string sets no limit."""
+
+    since: str = ""
+    until: str = ""
+
+    def holds(self, day: str) -> bool:
+        return self.since <= day and (not self.until or day < self.until)
+
+
+class Terms(NamedTuple):
+    """The limits that a schedule and its organization put on bookings. An unknown value limits nothing."""
+
+    is_clinic_closed: bool = False
+    closed_periods: tuple[Period, ...] = ()
+    last_day: str = ""
+
+
+def find_obstacle(terms: Terms, day: date) -> Obstacle | None:
+    """Return the reason why a visit on this day cannot be booked, or None if it can."""
+    text = day.isoformat()
+    if terms.is_clinic_closed:
+        return Obstacle.CLINIC_CLOSED
+    if any(period.holds(text) for period in terms.closed_periods):
+        return Obstacle.NO_RECEPTION
+    return Obstacle.AFTER_HORIZON if terms.last_day and terms.last_day < text else None
+
+
+def day_at(timestamp: float) -> date:
+    """Return the Moscow date of a Unix time."""
+    return datetime.fromtimestamp(timestamp, MOSCOW).date()
+
+
+def terms_of(schedule: Fields, *, is_clinic_closed: bool = False) -> Terms:
+    periods = (text.partition("/") for text in str(schedule.get(CLOSED_PERIODS) or "").split())
+    return Terms(
+        is_clinic_closed,
+        tuple(Period(since, until) for since, slash, until in periods if slash),
+        str(schedule.get("to_date") or ""),
+    )
+
+
+def format_periods(periods: Iterable[Period]) -> str:
+    """Return the value of `CLOSED_PERIODS`."""
+    return " ".join(f"{period.since}/{period.until}" for period in periods)
+
+
+def is_routine_change(kind: str, before: Fields, after: Fields) -> bool:
+    """Return whether a schedule's horizon has only moved forward, or its actors have closed or reopened.
+
+    One night or one closed building changes many schedules in this way, so no safety stop counts it.
+    """
+    if kind != SCHEDULE:
+        return False
+    routine = {CLOSED_PERIODS}
+    routine |= {name for name in _HORIZON if "" < (before.get(name) or "") < (after.get(name) or "")}
+    if any(not period.until for fields in (before, after) for period in terms_of(fields).closed_periods):
+        routine.add("self_booking")
+    return all(name in routine for name, value in after.items() if value != before.get(name))

@@ -124,11 +124,13 @@ def _console_address(console_url: str, path: str) -> str:
     return console_url + path + ("?lang=en" if lang() == "en" else "")
 
 
-def write_logins(folder: Path, portal_url: str, emias_line: str, linked: list[Body]) -> Path:
+def write_logins(
+    folder: Path, portal_url: str, emias_line: str, linked: list[Body], *, has_doctor: bool
+) -> Path:
     """Write the accounts that the start screen omits to a file, and return its path."""
     lines = [
         localized(_("Web console, one user for each role:")),
-        *(f"  {role} / {PASSWORD}" for role in ROLES),
+        *(f"  {role} / {PASSWORD}" for role in ((*ROLES, "doctor") if has_doctor else ROLES)),
         localized(_("Citizens with a linked policy")) + f", {portal_url}/cabinet:",
         *(f"  {credentials(citizen)}" for citizen in list(filter(is_adult_user, linked))[:3]),
         emias_line,

@@ -60,7 +60,9 @@ async def sign_in_with_dialog(page: Page) -> None:
     await expect(dialog.get_by_label("Пароль")).to_be_focused()  # the event stream reconnects first
     await dialog.get_by_label("Пароль").fill("wrong")
     await dialog.get_by_role("button", name="Войти").click()
-    await expect(dialog.get_by_role("alert")).to_have_text("Неверное имя пользователя или пароль.")
+    await expect(dialog.get_by_role("alert")).to_have_text(
+        "Неверное имя пользователя, пароль или код из приложения. Каждый код действует один раз."
+    )
     await dialog.get_by_label("Пароль").fill(PASSWORD)
     await dialog.get_by_role("button", name="Войти").click()
     await expect(dialog).to_have_count(0)

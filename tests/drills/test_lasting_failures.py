@@ -214,7 +214,9 @@ def test_lasting_failure_is_reported_once_and_ends_by_itself(tmp_path, monkeypat
     expected = ["MM-NTF-SIGN-IN"] if route == "sign-in" else ["MM-NTF-FAILING", "MM-NTF-RECOVERED"]
 
     def notifications():  # a booking that waits has its own alert
-        return [entry for entry in site.notifications if entry.code != "MM-NTF-BOOKING"]
+        return [
+            entry for entry in site.notifications if entry.code not in ("MM-NTF-BOOKING", "MM-NTF-BOOKED")
+        ]
 
     async def scenario():
         finish = await start(site, mode)

@@ -16,7 +16,7 @@ from medmost.terminal.encoding import configure_output_encoding
 def main() -> None:
     """Run the `medmost` command."""
     gc.set_threshold(100_000, 10, 20)  # imports create many objects but little garbage
-    atexit.register(gc.freeze)  # otherwise, the interpreter's last collections visit every object
+    atexit.register(_skip_last_collections)
     configure_output_encoding()
     if os.getpid() == 1:
         _exit_on_sigterm()
@@ -28,6 +28,12 @@ def main() -> None:
 
         run_cli()
     sys.exit(code)
+
+
+def _skip_last_collections() -> None:
+    """Keep the exiting interpreter from visiting every object, unless DuckDB would report them as leaked."""
+    if "duckdb" not in sys.modules:
+        gc.freeze()
 
 
 def _exit_on_sigterm() -> None:

@@ -89,7 +89,7 @@ def values_of(limits: msgspec.Struct) -> dict[str, Any]:
 
 
 def _check_poll(poll: PollLimits) -> None:
-    if not MIN_POLL_SECONDS <= poll.min <= poll.max <= MAX_POLL_SECONDS:
+    if not all(MIN_POLL_SECONDS <= seconds <= MAX_POLL_SECONDS for seconds in (poll.min, poll.max)):
         minimum = MIN_POLL_SECONDS // 60
         maximum = MAX_POLL_SECONDS // 60
         raise _invalid_limit(
@@ -97,6 +97,8 @@ def _check_poll(poll: PollLimits) -> None:
                 minimum=minimum, maximum=maximum
             )
         )
+    if poll.min > poll.max:
+        raise _invalid_limit(_("the shortest polling interval must not exceed the longest"))
 
 
 def _check_safety_stops(safety_stops: SafetyStopSettings) -> None:

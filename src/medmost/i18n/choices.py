@@ -138,6 +138,21 @@ ROLE_LABELS: Final = Choices(
     }
 )
 
+LIMIT_LABELS: Final = Choices(
+    {
+        "min": Label("Shortest interval, minutes"),
+        "max": Label("Longest interval, minutes"),
+        "per_minute": Label("Max requests per minute"),
+        "maintenance": Label("Maintenance"),
+        "deletes_percent": Label("Deletions per cycle, % of records"),
+        "deletes_least": Label("Deletions always allowed"),
+        "deletes_most": Label("Max deletions per cycle"),
+        "changes_percent": Label("Changes per cycle, % of records"),
+        "changes_least": Label("Changes always allowed"),
+        "changes_most": Label("Max changes per cycle"),
+    }
+)
+
 STAGE_LABELS: Final = Choices(
     {
         "double-entry": Label("double entry"),

@@ -12,6 +12,7 @@ from typing import Any, Final
 import orjson
 
 from medmost.domain.values.moscow_time import MOSCOW
+from medmost.domain.wait_reasons import explain
 from medmost.i18n.choices import RESOLUTION_LABELS
 from medmost.i18n.labels import Choices, Label
 from medmost.i18n.names import Lang, duration, kind_name, parse, system_name
@@ -223,6 +224,11 @@ def decider(name: str | None, lang: Lang) -> str:
     """Return the user who resolved a conflict or, if a rule resolved it, the system whose value was used."""
     rule, _, side = (name or "").partition("owner ")
     return RESOLUTION_LABELS[lang][side] if side and not rule else name or ""
+
+
+def delivery_reason(reason: str, lang: Lang) -> str:
+    """Return the error code of a delivery's last attempt, or a description if it has no code."""
+    return reason if reason.startswith("MM-") else explain(reason).text(lang)
 
 
 def step_name(step: str, lang: Lang) -> str:

@@ -6,9 +6,16 @@ import re
 from collections.abc import Callable, Mapping
 from typing import Any, Final
 
-from medmost.i18n.choices import INSURANCE_LABELS, PAIR_STATE_LABELS, ROLE_LABELS, VERDICT_LABELS, stage_name
+from medmost.i18n.choices import (
+    INSURANCE_LABELS,
+    LIMIT_LABELS,
+    PAIR_STATE_LABELS,
+    ROLE_LABELS,
+    VERDICT_LABELS,
+    stage_name,
+)
 from medmost.i18n.journal_labels import DETAIL_LABELS
-from medmost.i18n.labels import Label
+from medmost.i18n.labels import Choices, Label
 from medmost.i18n.names import Lang, Titles, kind_name, system_name
 
 FieldName = Callable[[str, str], str]
@@ -28,6 +35,9 @@ _VERBATIM_KEYS: Final = frozenset(
     "new passed failed "
     "run conflict bulk comparison revoked tag cli_uid incident clinics".split()
 )
+_ZERO_KEYS: Final = frozenset({"cli_uid", *LIMIT_LABELS["en"]})
+"""Keys that are displayed even if their value is 0, such as the UID of root."""
+_LIMIT_GROUP_LABELS: Final = Choices({"poll": Label("Polling"), "brakes": Label("Safety stops")})
 
 
 def details(
@@ -62,14 +72,27 @@ def details(
             return (ROLE_LABELS if name == "role" else VERDICT_LABELS)[lang].get(str(value), str(value))
         if name == "finding":
             return INSURANCE_LABELS[lang].get(str(value), "")
-        return str(value) if name in _VERBATIM_KEYS else ""
+        return str(value) if name in _VERBATIM_KEYS else _limit_text(name, value, lang)
 
     lines = [
         (name, format_value(name, value))
         for name, value in entry.items()
-        if (value or name == "cli_uid") and name not in _HIDDEN_KEYS  # the UID of root is 0
+        if (value or (value == 0 and name in _ZERO_KEYS)) and name not in _HIDDEN_KEYS
     ]
-    return [(DETAIL_LABELS[lang].get(name, ""), formatted) for name, formatted in lines if formatted]
+    return [
+        (DETAIL_LABELS[lang].get(name) or LIMIT_LABELS[lang].get(name, ""), formatted)
+        for name, formatted in lines
+        if formatted
+    ]
+
+
+def _limit_text(name: str, value: Any, lang: Lang) -> str:
+    """Format a changed limit or its group. Return an empty string for any other detail."""
+    if name == "place":
+        return _LIMIT_GROUP_LABELS[lang].get(value) or system_name(str(value), lang)
+    if name in ("min", "max"):
+        return f"{value / 60:g}"
+    return str(value) if name in LIMIT_LABELS[lang] else ""
 
 
 def _state_label(summary: str, lang: Lang) -> str:

@@ -215,7 +215,7 @@ def action_name(entry: Mapping[str, Any], lang: Lang) -> str:
         return "; ".join(dict.fromkeys(descriptions)) or ACTION_LABELS[lang]["answer"]
     if action == "claim":
         return f"{ACTION_LABELS[lang]['claim']} {DIRECTION_LABELS[lang][str(entry.get('side'))]}"
-    name = ACTION_LABELS[lang].get(action.replace(".", "_").replace("-", "_"), action)
+    name = ACTION_LABELS[lang].get(action, action)
     if action == "export" and entry.get("what"):
         exported, _, number = str(entry["what"]).partition(" ")
         return f"{name}: {EXPORT_LABELS[lang].get(exported, exported)} {number}".rstrip()

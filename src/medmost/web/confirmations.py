@@ -23,7 +23,7 @@ CONFIRMATION_LABELS: Final = Choices(
         "brake_proposed": Label("Nothing has been sent yet. A shift lead must approve the deletions."),
         "bulk_done": Label("The bulk action is done."),
         "bulk_none": Label("Nothing is selected."),
-        "bulk_partly": Label("Partly done. Records that had changed were skipped."),
+        "bulk_partly": Label("Partly done. Some records were skipped."),
         "bulk_undone": Label("Undone in all records."),
         "bulk_proposed": Label("Proposed. A shift lead must approve it."),
         "bulk_withdrawn": Label("The proposal is withdrawn."),

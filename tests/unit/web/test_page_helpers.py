@@ -120,7 +120,7 @@ def test_every_journal_action_has_a_label() -> None:
         for groups in re.findall(pattern, path.read_text("utf-8"))
     }
     assert len(actions) > 40
-    assert {action for action in actions if re.sub("[.-]", "_", action) not in ACTION_LABELS["ru"]} == set()
+    assert actions - set(ACTION_LABELS["ru"]) == set()
 
 
 def test_admin_cannot_view_patient_records() -> None:

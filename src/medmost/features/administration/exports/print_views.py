@@ -23,7 +23,7 @@ from medmost.features.rollout.double_entry.schemas import ListCorrections
 from medmost.features.rollout.double_entry.views import entry_names
 from medmost.i18n.choices import CONFLICT_STATE_LABELS, HOLD_LABELS, PAIR_STATE_LABELS
 from medmost.i18n.field_errors import invalid_reason
-from medmost.i18n.formatting import at, format_value
+from medmost.i18n.formatting import at, delivery_reason, format_value
 from medmost.i18n.labels import Choices, Label
 from medmost.i18n.names import Lang, kind_name, system_name
 from medmost.web.filters import parse_filters, to_operation_fields
@@ -109,7 +109,12 @@ async def _failed_deliveries(request: WebRequest, ports: ConsolePorts, filters: 
     filters.pop("state", None)
     lang = page_language(request)
     return [
-        PrintRow(row.pair, row.kind, row.key, [system_name(row.side, lang), at(row.since, lang), row.reason])
+        PrintRow(
+            row.pair,
+            row.kind,
+            row.key,
+            [system_name(row.side, lang), at(row.since, lang), delivery_reason(row.reason, lang)],
+        )
         for row in await ports.run(ListFailedDeliveries(**filters, limit=MAX_ROWS + 1))
     ]
 

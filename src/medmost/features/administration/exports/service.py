@@ -40,6 +40,7 @@ from medmost.features.rollout.double_entry.clerk_service import name_entries
 from medmost.features.rollout.double_entry.schemas import ListCorrections, NameEntries
 from medmost.features.rollout.double_entry.service import list_corrections
 from medmost.i18n.formatting import record_label
+from medmost.i18n.names import Lang
 from medmost.operations.base import Request
 from medmost.translation import gettext as _
 
@@ -56,10 +57,14 @@ LISTS: Final[dict[str, tuple[type[Request[Any]], Callable[[App, Any], Awaitable[
     "conflicts": (
         ListConflictPage,
         list_conflict_page,
-        ("id", "kind", "field", "key", "state", "since", "decided_by"),
+        ("id", "kind", "field", "key", "state", "since", "decided_by", "how", "decided_at"),
     ),
     "waiting": (ListPairs, list_pairs, tuple(REVIEW_COLUMNS["en"])),
-    "dead": (ListFailedDeliveries, list_failed_deliveries, ("id", "kind", "attempts", "since", "reason")),
+    "dead": (
+        ListFailedDeliveries,
+        list_failed_deliveries,
+        ("id", "kind", "attempts", "since", "reason", "side", "key"),
+    ),
     "journal": (ListJournal, list_journal, ("at", "writer", "seq", "act", "actor", "more")),
     "corrections": (
         ListCorrections,
@@ -87,7 +92,7 @@ FILTERS: Final = (
     "patient",
     "task",
 )
-_TIMES: Final = ("since", "at", "created_at")
+_TIMES: Final = ("since", "at", "created_at", "decided_at")
 _CURSOR: Final = {
     "conflicts": ("after", "id"),
     "waiting": ("after", "pair"),
@@ -130,7 +135,10 @@ async def export(app: App, request: Export) -> ExportResult:
         filters
     )
     await app.database.write(lambda tx: append_journal_entry(tx, app, entry))
-    cells = await asyncio.to_thread(lambda: [[_cell(row, name, columns) for name in columns] for row in rows])
+    lang = request.lang if request.labels else "ru"
+    cells = await asyncio.to_thread(
+        lambda: [[_cell(row, name, columns, lang) for name in columns] for row in rows]
+    )
     return ExportResult(headers, cells, len(all_rows) > MAX_ROWS)
 
 
@@ -192,12 +200,12 @@ def _journal_filters(query: dict[str, Any]) -> dict[str, Any]:
     return {f"of_{name}": value for name, value in query.items()}
 
 
-def _cell(row: dict[str, Any], name: str, columns: tuple[str, ...]) -> Any:
+def _cell(row: dict[str, Any], name: str, columns: tuple[str, ...], lang: Lang) -> Any:
     if name == "more":
         return _json({key: value for key, value in row.items() if key not in columns})
     value = row.get("paper", {}).get(_PAPER_COLUMNS[name]) if name in _PAPER_COLUMNS else row.get(name)
     if name == "fields" and isinstance(value, list):
-        return ", ".join(row["titles"].get(field, {}).get("ru", field) for field in value)
+        return ", ".join(row["titles"].get(field, {}).get(lang, field) for field in value)
     if name in _TIMES and isinstance(value, int | float):
         return datetime.fromtimestamp(value, UTC).isoformat(timespec="seconds")
     return value if isinstance(value, str | int | float | None) else _json(value)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from functools import partial
 from typing import Annotated, Final, Literal
 
 import msgspec
@@ -14,6 +15,7 @@ from msgspec import structs
 
 from medmost.auth.roles import Right
 from medmost.features.administration.exports.schemas import Export
+from medmost.features.administration.exports.screen_columns import as_on_screen
 from medmost.files.reports import ReportTable, workbook
 from medmost.operations.base import Short
 from medmost.translation import gettext as _
@@ -22,6 +24,7 @@ from medmost.web.filters import to_operation_fields
 from medmost.web.guards import WebRequest, page_language
 from medmost.web.params import Ports, current_user
 from medmost.web.ports import ConsolePorts
+from medmost.web.rendering import field_name
 from medmost.web.responses import PROBLEMS
 
 RIGHTS: Final = {
@@ -116,14 +119,16 @@ async def file_of(
     user = current_user(request)
     if user.organization:  # the user may only see this organization's records
         filters["organization"] = user.organization
-    labels = export_request.format == "xlsx" and not for_api  # programs rely on the column names
-    names = labels and user.may(Right.JUDGE)
-    exported = await ports.run(
-        Export(what, **filters, by=user.name, lang=page_language(request), labels=labels, names=names)
-    )
+    lang = page_language(request)
+    labels = not for_api  # programs rely on the column names
+    names = labels and export_request.format == "xlsx" and user.may(Right.JUDGE)
+    exported = await ports.run(Export(what, **filters, by=user.name, lang=lang, labels=labels, names=names))
+    if labels:
+        title_of_field = partial(field_name, ports.kinds, lang)
+        exported = await asyncio.to_thread(as_on_screen, what, exported, lang, title_of_field, ports.titles)
     columns = exported.columns
     rows = exported.rows
-    russian = page_language(request) == "ru"
+    russian = lang == "ru"
     part = f"-first-{len(rows)}" if exported.more else ""
     headers = {"content-disposition": f'attachment; filename="medmost-{what}{part}.{export_request.format}"'}
     if export_request.format == "csv" and for_api:

@@ -9,12 +9,13 @@ import msgspec
 from litestar import Response, get, post
 
 from medmost.auth.roles import Right
-from medmost.domain.states import View
 from medmost.domain.values.moscow_time import MOSCOW, start_of_day
 from medmost.features.administration.journal.schemas import JournalPage, ListJournal, VerifyJournal
 from medmost.features.common.views import record_names
 from medmost.features.records.pairs.schemas import MANUAL_REVIEW_STATES, DescribePairs
 from medmost.i18n.journal_details import MAX_LISTED_RECORDS
+from medmost.i18n.journal_labels import ACTION_LABELS
+from medmost.i18n.names import Lang
 from medmost.store.history.journal import INCIDENTS
 from medmost.web.filters import MAX_DIGITS
 from medmost.web.guards import WebRequest, page_language
@@ -25,35 +26,6 @@ from medmost.web.rendering import render_screen
 JOURNAL: Final = {"right": Right.JOURNAL}
 MAX_PAIR_ID: Final = 2**53
 DEFAULT_INCIDENT_PERIOD: Final = timedelta(days=7)
-SUGGESTED_ACTIONS: Final = (
-    INCIDENTS,
-    "sign-in",
-    "sign-in.refused",
-    *(view.value for view in View),
-    "conflict.resolve",
-    "conflict.restore",
-    "dead.retry",
-    "dead.drop",
-    "pair.release",
-    "stage.set",
-    "pause",
-    "resume",
-    "clinics.connect",
-    "clinics.disconnect",
-    "brake",
-    "brakes.release",
-    "brakes.let",
-    "mapping.apply",
-    "drift.end",
-    "link.add",
-    "link.confirm",
-    "link.follow",
-    "link.revoke",
-    "user.add",
-    "limits.set",
-    "export",
-)
-"""The actions that the filter suggests."""
 
 
 class Filter(msgspec.Struct, kw_only=True):
@@ -93,6 +65,12 @@ def _build_request(form: Filter, before: str = "") -> ListJournal:
     )
 
 
+def _filter_actions(selected: str, lang: Lang) -> list[tuple[str, str]]:
+    """Return every action with its label, in alphabetical order after the patient mix-ups."""
+    labels = {selected: selected, **ACTION_LABELS[lang]} if selected else ACTION_LABELS[lang]
+    return sorted(labels.items(), key=lambda item: (item[0] != INCIDENTS, item[1].casefold()))
+
+
 def listed_pairs(entry: dict[str, Any]) -> list[int]:
     """Return the IDs of the first few records that an entry names, starting with the held ones."""
     states = entry.get("pairs") or dict.fromkeys(entry.get("viewed", ()), "")
@@ -120,7 +98,7 @@ async def _render_page(
         query_params=filters,
         export_filters=msgspec.to_builtins(_build_request(form)),
         integrity_errors=integrity_errors,
-        actions=SUGGESTED_ACTIONS,
+        actions=_filter_actions(form.act, page_language(request)),
     )
 
 

@@ -31,7 +31,9 @@ from medmost.web.params import Ports
 from medmost.web.ports import ConsolePorts
 from medmost.web.rendering import page, render_screen
 
-_WRONG_CREDENTIALS: Final = Label("Incorrect name or password.")
+_WRONG_CREDENTIALS: Final = Label(
+    "Incorrect name, password or authenticator code. Each code works only once."
+)
 _CLEAR_SITE_DATA: Final = {"clear-site-data": '"cache", "storage"'}
 """A header that makes the browser clear its cached pages and storage."""
 _ATTEMPT: Final = BrowserCookie("medmost_openid", int(ATTEMPT_TTL_SECONDS))

@@ -477,8 +477,8 @@ async def _execute_batch(
         # A release fetches the record from both systems first, so each needs its own transaction.
         try:
             request = ReleasePair(pair=id_, check_only=True, actor=actor, from_cli=False)
-            if request.exit_code(await release_pair(app, request)):  # held again
-                failed.append({"id": id_, "code": "MM-DUPLICATE"})
+            if request.exit_code(await release_pair(app, request)):
+                failed.append({"id": id_, "code": "MM-BULK-HELD"})
         except MedmostError as error:
             failed.append({"id": id_, "code": error.code})
     return failed

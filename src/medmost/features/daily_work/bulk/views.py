@@ -48,6 +48,23 @@ BULK_STATE_LABELS: Final = Choices(
     }
 )
 
+_CHANGED: Final = Label("changed after the proposal")
+SKIP_LABELS: Final = Choices(
+    {
+        "MM-ACTION-STALE": _CHANGED,
+        "MM-CONFLICT-STALE": _CHANGED,
+        "MM-CONFLICT-GONE": Label("the conflict was closed in another way"),
+        "MM-CONFLICT-OVER": Label("the decision can no longer be undone"),
+        "MM-BULK-HELD": Label("checked, but still held"),
+        "MM-CLI-NOTHELD": Label("nothing to check again"),
+        "MM-CLI-TWINS": Label("a system still has duplicate records"),
+        "MM-CLI-DEAD": Label("no longer a failed delivery"),
+        "MM-CLI-BRAKE": Label("no longer held by the safety stop"),
+        "MM-RECORD-TAKEN": Label("assigned to another user"),
+    }
+)
+"""The reasons why an item is skipped. Other errors are displayed only with their codes."""
+
 
 @get("/bulk", include_in_schema=False, opt=RECORDS)
 async def proposals(request: WebRequest, ports: Ports) -> Response[str]:
@@ -128,6 +145,8 @@ async def proposal(request: WebRequest, ports: Ports, id_: Id) -> Response[str]:
         conflicts=[conflict_context(line, lang) for line in bulk.lines]
         if bulk.act.startswith("conflicts.")
         else [],
+        skip_codes={str(item.id): item.code for item in bulk.result.skipped} if bulk.result else {},
+        skip_labels=SKIP_LABELS,
         bulk_action_labels=BULK_ACTION_LABELS,
         bulk_state_labels=BULK_STATE_LABELS,
     )

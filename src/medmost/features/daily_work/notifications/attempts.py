@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import logging
+import re
 from collections.abc import Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
@@ -10,7 +11,13 @@ from dataclasses import dataclass
 from functools import cache
 from typing import Final
 
+from medmost.translation import Message
+from medmost.translation import gettext as _
+
 MAX_REASON_LENGTH: Final = 300
+_STATUS: Final = re.compile(r"(?:error=|\()([45]\d\d)\b")
+"""An HTTP status in Apprise's warning, or an SMTP reply code."""
+_NO_CONNECTION: Final = re.compile(r"connect|errno|timed out|timeout", re.IGNORECASE)
 
 
 @dataclass
@@ -27,6 +34,17 @@ class SendAttempt:
         if "CERTIFICATE_VERIFY_FAILED" in reason:
             return f"{reason}; if the mail server uses a private CA, set notices.ca"
         return reason
+
+
+def describe_failure(reason: str) -> Message:
+    """Describe why an attempt failed, without its text, which can quote a password in the address."""
+    if "CERTIFICATE_VERIFY_FAILED" in reason:
+        return _("the server's certificate is not trusted")
+    if status := _STATUS.search(reason):
+        return _("the server rejected it with status {status}").format(status=status[1])
+    if _NO_CONNECTION.search(reason):
+        return _("there is no connection to the server")
+    return _("the reason is in medmost's log, under “notification not delivered”")
 
 
 _current: ContextVar[SendAttempt | None] = ContextVar("send_attempt", default=None)

@@ -35,6 +35,12 @@ NOTIFICATIONS: Final = {
             "or `--state invalid` lists them. If the cause will last, warn the registry and the patients."
         ),
     ),
+    "booked": (
+        NotificationText("bookings from the portal no longer wait for {system}"),
+        NotificationText(
+            "Bookings waited from {since} to {until} ({length}). No upcoming one is overdue now."
+        ),
+    ),
     "brake": (
         NotificationText("{place}safety stop triggered for {kind}"),
         NotificationText(

@@ -52,7 +52,11 @@ def print_test_results(rows: list[Taken]) -> None:
         print_localized(_("No recipients: set contacts.people in medmost.toml"))
     for row in rows:
         outcome = (localized(_("delivered")), "") if row.taken else (localized(_("not delivered")), "red")
-        out.print(Text.assemble(f"{row.name}  {row.channel}  ", outcome))
+        out.print(
+            Text.assemble(
+                f"{row.name}  {row.channel}  ", outcome, f": {row.reason[lang()]}" if row.reason else ""
+            )
+        )
 
 
 def print_incidents(rows: list[Alert]) -> None:

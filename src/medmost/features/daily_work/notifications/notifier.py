@@ -19,7 +19,7 @@ import structlog
 
 from medmost.config import ContactSettings, Recipient
 from medmost.domain.values.maintenance_windows import parse
-from medmost.features.daily_work.notifications.attempts import send_attempt
+from medmost.features.daily_work.notifications.attempts import describe_failure, send_attempt
 from medmost.features.daily_work.notifications.contact_urls import (
     UrlTemplates,
     address_labels,
@@ -372,9 +372,11 @@ class Notifier:
             try:
                 async with asyncio.timeout(timeout_seconds):
                     names = await self._recipients(address)
-                    return result | {"taken": all([await self._try_send(pending, to) for to in names])}
+                    errors = [error for to in names if (error := await self._send_once(pending, to))]
             except TimeoutError:
                 return result | {"taken": False, "timed_out": True}
+            reason = {"reason": describe_failure(errors[0]).as_dict()} if errors else {}
+            return result | {"taken": not errors} | reason
 
         await self.refresh_preferences()
         return await asyncio.gather(
@@ -443,7 +445,7 @@ class Notifier:
         for name in eligible:
             if name in pending.taken_by:
                 continue
-            if await self._try_send(pending, name):
+            if await self._send_once(pending, name) is None:
                 updated = msgspec.structs.replace(pending, taken_by=(*pending.taken_by, name))
                 await self._update_outbox(
                     pending, updated if set(names) - set(updated.taken_by) else None, delivered=True
@@ -476,14 +478,15 @@ class Notifier:
             await asyncio.to_thread(recipients, person.urls[address[1]]) if person and url_exists else ("",)
         )
 
-    async def _try_send(self, pending: QueuedNotification, recipient: str) -> bool:
+    async def _send_once(self, pending: QueuedNotification, recipient: str) -> str | None:
+        """Send a notification to one recipient. Return the reason if that fails."""
         contact_id, url_index = pending.to
         person = self.recipients.get(contact_id)
         if person is None or url_index >= len(person.urls):
             log.warning(
                 "notification dropped: its address is no longer configured", code=pending.notification.code
             )
-            return True
+            return None
         url = person.urls[url_index]
         channel = url.partition("://")[0]
         body = pending.notification.body
@@ -498,7 +501,7 @@ class Notifier:
                 self._tried.add(pending.to)
                 if self._logged_failures.pop((pending.to, recipient), None):
                     log.info("notification delivery resumed", channel=channel)
-                return True
+                return None
             reason = attempt.reason or "not accepted"
         except Exception as error:  # plugins are third-party code, so retry after any exception
             reason = type(error).__name__
@@ -515,7 +518,7 @@ class Notifier:
                 tries=pending.attempts + 1,
                 why=reason,
             )
-        return False
+        return reason
 
     def _guard_connections(self, person: Recipient) -> AbstractContextManager[None]:
         """Return a context manager that blocks connections to hosts that the settings do not allow."""

@@ -89,7 +89,13 @@ _CRITICAL: Final = ("outage", "token", "brake", "disk", "booking", "patient")
 _OFTEN_BRIEF: Final = ("outage", "token")
 """Critical groups that maintenance also causes. They are warnings until `critical_after` has passed."""
 _URGENT_CODES: Final = ("MM-CERTIFICATE-WEEK", "MM-CERTIFICATE-DAY")
-_RECOVERY_TEXTS: Final = {"outage": "clear", "stale": "fresh", "brake": "resumed", "drift": "resumed"}
+_RECOVERY_TEXTS: Final = {
+    "outage": "clear",
+    "stale": "fresh",
+    "brake": "resumed",
+    "drift": "resumed",
+    "booking": "booked",
+}
 """The text key of the recovery notification, for the groups that have one."""
 
 

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import Annotated, Literal
 
-from msgspec import Meta, Struct, field
+from msgspec import UNSET, Meta, Struct, UnsetType, field
 
-from medmost.operations.base import Request, Short, WriteOperation, operation, schema_name
+from medmost.operations.base import LocalizedText, Request, Short, WriteOperation, operation, schema_name
 from medmost.operations.rights import Right
 
 Few = Annotated[list[Short], Meta(max_length=50)]
@@ -56,6 +56,7 @@ class Taken(Struct, omit_defaults=True):
     channel: str
     taken: bool
     timed_out: bool = False
+    reason: LocalizedText | UnsetType = UNSET  # why it was not accepted
 
 
 @operation("notices.test", Right.NOTICES)

@@ -69,6 +69,29 @@ class HeldChange(Struct, kw_only=True):
     fields: list[HeldField] | UnsetType = UNSET
 
 
+class SentChange(Struct, kw_only=True):
+    """A write that was sent shortly before a safety stop."""
+
+    pair: int
+    key: str
+    at: float
+
+
+class StopCircumstances(Struct, kw_only=True):
+    """The origin of the changes that a threshold stop holds, and the similar writes of the hour before it.
+
+    Attributes:
+        clinics: The clinics with the most held changes, each with its name or OID and that number.
+        sent_count: The number of records that were written. It is a minimum if `is_partial` is true.
+        sent: The latest of those records.
+    """
+
+    clinics: list[tuple[str, int]]
+    sent_count: int
+    is_partial: bool
+    sent: list[SentChange]
+
+
 class HeldChanges(SafetyStop, kw_only=True):
     """A safety stop and a page of the changes that it holds.
 
@@ -90,6 +113,7 @@ class HeldChanges(SafetyStop, kw_only=True):
     proposals: list[int] = []
     awaits_approval: bool = False
     as_of: float | None = None
+    circumstances: StopCircumstances | UnsetType = UNSET
 
 
 @operation("brakes.show", Right.RECORDS)
@@ -105,6 +129,7 @@ class ShowSafetyStop(Request[HeldChanges]):
     after: int | None = None
     limit: int = 50
     values: bool = False
+    circumstances: bool = False
 
 
 class SafetyStopReleased(Struct, omit_defaults=True):

@@ -80,6 +80,7 @@ async def _render_safety_stop(
             kind=query.get("kind"),
             after=query.get("after"),
             values=show_values,
+            circumstances=True,
         )
     )
     return render_screen(

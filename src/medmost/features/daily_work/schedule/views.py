@@ -18,6 +18,7 @@ from medmost.config.limits import LIMIT_GROUPS
 from medmost.domain.errors import Fatal, MedmostError
 from medmost.domain.values.maintenance_windows import DAYS
 from medmost.features.daily_work.schedule.schemas import ReadNow, ResetLimits, SetLimits, ShowSchedule
+from medmost.i18n.choices import LIMIT_LABELS
 from medmost.i18n.labels import Choices, Label
 from medmost.i18n.names import Lang
 from medmost.operations.base import WriteOperation
@@ -41,17 +42,6 @@ DAY_LABELS: Final = Choices(
         "fri": Label("Fridays"),
         "sat": Label("Saturdays"),
         "sun": Label("Sundays"),
-    }
-)
-
-LIMIT_LABELS: Final = Choices(
-    {
-        "deletes_percent": Label("Deletions per cycle, % of records"),
-        "deletes_least": Label("Deletions always allowed"),
-        "deletes_most": Label("Max deletions per cycle"),
-        "changes_percent": Label("Changes per cycle, % of records"),
-        "changes_least": Label("Changes always allowed"),
-        "changes_most": Label("Max changes per cycle"),
     }
 )
 

@@ -8,7 +8,7 @@ CSV injection (OWASP).
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from datetime import UTC, datetime
+from datetime import datetime
 from pathlib import Path
 from typing import Any
 
@@ -16,6 +16,7 @@ import msgspec
 
 from medmost.domain.errors import Fatal
 from medmost.domain.kinds import Kind
+from medmost.domain.values.moscow_time import MOSCOW
 from medmost.features.reconciliation.audit.period import in_sync_share
 from medmost.features.reconciliation.audit.report_text import LABELS, Labels, Lang, label
 from medmost.features.reconciliation.audit.schemas import AuditFinding, AuditReport, KindCounts
@@ -318,4 +319,4 @@ def _points(heights: Sequence[float]) -> str:
 
 
 def _format_date(run: RunRow) -> str:
-    return datetime.fromtimestamp(run.finished_at or 0, UTC).strftime("%d.%m.%Y")
+    return datetime.fromtimestamp(run.finished_at or 0, MOSCOW).strftime("%d.%m.%Y")

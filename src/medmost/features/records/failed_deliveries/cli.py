@@ -12,6 +12,7 @@ from medmost.features.records.failed_deliveries.schemas import (
     ListFailedDeliveries,
     RetryFailedDeliveries,
 )
+from medmost.i18n.formatting import delivery_reason
 from medmost.terminal.execute import ask_in_terminal, run_and_confirm, run_and_print
 from medmost.terminal.formatting import at, display_name, table, translate
 from medmost.terminal.options import Clinic, Config, Json, Kind, Older, Values
@@ -33,7 +34,9 @@ def print_failed_deliveries(rows: list[FailedDelivery]) -> None:
     )
     for row in rows:
         reason = localized(
-            _("{reason}, {attempts} attempts").format(reason=row.reason, attempts=row.attempts)
+            _("{reason}, {attempts} attempts").format(
+                reason=delivery_reason(row.reason, lang()), attempts=row.attempts
+            )
         )
         if row.response:
             reason += f"; {row.response}"

@@ -50,8 +50,9 @@ def find_pair_ids(tx: Transaction, app: App, name: str) -> list[int]:
         raise Fatal(
             "MM-CLI-SEARCH",
             _(
-                "there is no such record; search by policy number (16 digits, or 9 for a temporary "
-                "certificate), SNILS (11 digits, including 2 check digits) or record ID in either system"
+                "there is no such record, and names cannot be searched; search by policy number (16 digits, "
+                "or 9 for a temporary certificate), SNILS (11 digits, including 2 check digits) or record ID "
+                "in either system"
             ),
         )
     indexes = {patient_index(cipher, number) for number in (*numbers, policy) if number}

@@ -91,5 +91,5 @@ def portal_values(mapping: KindMapping, pair: Pair) -> list[PortalValue]:
         if value not in (None, "", []):
             has_russian_name = not place.at.isascii()
             title = {"ru": place.at if has_russian_name else field.title.ru, "en": field.title.en}
-            values.append(PortalValue(title, str(value)))
+            values.append(PortalValue(title, str(value), field.name.endswith(("_oid", "_id", "_snils"))))
     return values

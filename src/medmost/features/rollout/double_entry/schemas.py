@@ -158,10 +158,11 @@ PendingAction = Literal["book", "move", "cancel"]
 
 
 class PortalValue(Struct):
-    """A value exactly as Gosuslugi returned it."""
+    """A value exactly as Gosuslugi returned it. An identifier names a clinic, a schedule or a doctor."""
 
     title: LocalizedText
     value: str
+    is_identifier: bool = False
 
 
 class PendingEntry(Struct, kw_only=True):

@@ -34,3 +34,13 @@ async def test_temporary_certificate_in_a_reason_is_masked(tmp_path: Path, numbe
         await env.operate("pause", paused=True, kind="visit", reason=f"временное свидетельство {number}")
         _, exported = await env.operate("export", what="journal")
     assert "временное свидетельство *********" in str(exported)
+
+
+async def test_filter_offers_every_action_and_changed_limits_are_named(tmp_path: Path) -> None:
+    async with console_env(tmp_path) as env, env.browser("auditor") as client:
+        await env.operate("limits.set", place="poll", values={"min": 420, "max": 720})
+        page = (await client.request("GET", "/journal?act=limits.set&lang=en"))[1].decode()
+    for action in ("user.role", "user.disable", "document.sign", "audit.sign", "sign-in.refused"):
+        assert f'<option value="{action}">' in page
+    for text in ("Polling.", "Shortest interval, minutes: 7.", "Longest interval, minutes: 12."):
+        assert text in page

@@ -58,7 +58,7 @@ async def test_wrong_password_and_unknown_user_get_same_response(env: SignInEnv)
                 assert response.status == 401
                 pages.append((await response.text()).replace(name, ""))
     assert pages[0] == pages[1]
-    assert "Неверное имя пользователя или пароль" in pages[0]
+    assert "Неверное имя пользователя, пароль или код из приложения" in pages[0]
     # An unknown username is not journaled, because it may be a password typed into the wrong field.
     assert env.journal() == [("sign-in.refused", "operator")]
 

@@ -5,11 +5,12 @@ from __future__ import annotations
 from collections.abc import AsyncIterator
 from pathlib import Path
 
+import lxml.html
 import pytest
 
 from medmost.domain.errors import Fatal
 from medmost.domain.record import Side
-from support.console.server import ConsoleEnv, console_env
+from support.console.server import ConsoleEnv, console_env, policy
 from support.memory.samples import POLICY_NUMBER, document
 
 pytestmark = pytest.mark.slow
@@ -84,3 +85,30 @@ async def test_discard_skips_a_delivery_that_would_now_withdraw_a_copy(tmp_path:
         async with env.browser("senior") as client:
             _, approved = await client.request("POST", f"/api/v1/bulk/{proposal['id']}/approve")
         assert approved["result"]["skipped"] == [{"id": id_, "code": "MM-ACTION-STALE"}]
+
+
+async def outcomes(env: ConsoleEnv, proposal: int) -> list[str]:
+    async with env.browser("senior") as client:
+        _, page = await client.request("GET", f"/bulk/{proposal}?lang=en")
+    cells = lxml.html.fromstring(page.decode()).xpath("//tbody/tr//*[@data-outcome]")
+    return [" ".join(cell.text_content().split()) for cell in cells]
+
+
+async def test_each_conflict_shows_its_outcome(env: ConsoleEnv) -> None:
+    _, proposal = await env.operate("bulk.propose", act="conflicts.resolve", take="emias", actor="operator")
+    assert await outcomes(env, proposal["id"]) == []
+    await env.operate("conflicts.resolve", id=proposal["lines"][1]["id"], take="gosuslugi", actor="third")
+    await env.operate("bulk.approve", id=proposal["id"], actor="senior")
+    skipped = "skipped the conflict was closed in another way MM-CONFLICT-GONE"
+    assert await outcomes(env, proposal["id"]) == ["done", skipped, "done", "done", "done"]
+
+
+async def test_record_that_is_still_invalid_is_not_called_changed(tmp_path: Path) -> None:
+    async with console_env(tmp_path) as env:
+        invalid = {"birthDate": "1980-02-31"}
+        refs = [env.backend.emias.put("policy", policy(number) | invalid) for number in (1, 2)]
+        await env.backend.synchronize()
+        _, proposal = await env.operate("bulk.propose", act="pairs.release", actor="operator")
+        env.backend.emias.put("policy", policy(1), refs[0])
+        await env.operate("bulk.approve", id=proposal["id"], actor="senior")
+        assert await outcomes(env, proposal["id"]) == ["done", "skipped checked, but still held MM-BULK-HELD"]

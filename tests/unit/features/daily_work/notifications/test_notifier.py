@@ -18,6 +18,7 @@ from medmost.config import ContactSettings, Recipient
 from medmost.config.settings import EnvironmentSettings, NotificationSettings
 from medmost.domain.errors import Refused
 from medmost.features.daily_work.notifications import store as contacts
+from medmost.features.daily_work.notifications.attempts import current_attempt
 from medmost.features.daily_work.notifications.notifier import Notifier
 from medmost.features.daily_work.notifications.self_checks import (
     certificate_events,
@@ -917,3 +918,37 @@ def test_url_is_split_into_recipients(url: str, count: int) -> None:
 @pytest.mark.parametrize("url", ["nowhere://x", "plain text", "mailto://"])
 def test_invalid_url_is_not_usable(url: str) -> None:
     assert not is_valid_url(url)
+
+
+async def test_alert_about_waiting_bookings_gets_an_all_clear() -> None:
+    harness = NotifierHarness(lang="en")
+    for event in ("booking", "booking-ok"):
+        await harness.emit(event, object_kind="visit", code="MM-BOOKING-WAITING")
+        await harness.advance(30)
+    assert [title for _, title, _ in harness.sent] == [
+        "medmost: EMIAS has not received bookings from the portal",
+        "medmost: bookings from the portal no longer wait for EMIAS",
+    ]
+
+
+@pytest.mark.parametrize(
+    ("error", "expected"),
+    [
+        ("Failed to send JSON POST notification: Unauthorized, error=401.", "with status 401"),
+        ("{'a@example.org': (550, b'No such user')}", "with status 550"),
+        ("[Errno 111] Connection refused", "no connection"),
+        ("[SSL: CERTIFICATE_VERIFY_FAILED] self-signed", "certificate is not trusted"),
+        ("The token s3cret is invalid", "in medmost's log"),
+    ],
+)
+async def test_failed_test_notification_gives_the_reason_without_quoting_it(
+    error: str, expected: str
+) -> None:
+    class Failing(NotifierHarness):
+        async def send(self, url: str, title: str, body: str) -> bool:
+            current_attempt().error = error
+            return False
+
+    (result,) = await Failing().notifier.send_test()
+    assert expected in result["reason"]["en"]
+    assert error not in str(result)

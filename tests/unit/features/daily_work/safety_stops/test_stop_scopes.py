@@ -279,3 +279,18 @@ async def test_stop_does_not_hold_a_forbidden_copy_whose_source_is_also_deleted(
     await city.sync()
     shown = sorted(fields["document_id"] for fields in records(env, Side.GOSUSLUGI, "result"))
     assert shown == [f"r{number}" for number in range(8)]
+
+
+@pytest.mark.parametrize("city", ["sqlite", "postgresql"], indirect=True)
+async def test_stop_lists_the_deletions_sent_before_it_and_the_clinics_behind_it(city: City) -> None:
+    clinics = await city.fill(clinics=4, each=4)
+    await city.cancel(clinics[3][3])
+    await city.delete(*clinics[0][:2])
+    await city.delete(clinics[1][0])
+    await city.delete(*clinics[1][1:], *clinics[2][:2], *clinics[3][:2])
+    (stop,) = await run(city.app, ListSafetyStops())
+    held = await run(city.app, ShowSafetyStop(id=stop.id, circumstances=True))
+    facts = held.circumstances
+    assert (stop.clinics, facts.clinics) == ([], [(oid(1), 3), (oid(2), 2), (oid(3), 2)])
+    assert (facts.sent_count, len(facts.sent), facts.is_partial) == (3, 3, False)
+    assert {row.pair for row in facts.sent}.isdisjoint(row.pair for row in held.rows)

@@ -172,6 +172,7 @@ async def test_every_worker_applies_field_hold(fresh_postgresql: FreshDatabase) 
     ("setting", "form", "message"),
     [
         ("poll", {"min": "1", "max": "10"}, "интервал опроса должен быть от 5 до 15 минут"),
+        ("poll", {"min": "12", "max": "7"}, "наименьший интервал опроса не должен превышать наибольший"),
         ("poll", {"min": "часто", "max": "10"}, "нужны числа"),
         ("emias", {"per_minute": "70000"}, "от 60 до 60000"),
         ("emias", {"per_minute": "900", "window": "ночью"}, "окно работ пишется так"),

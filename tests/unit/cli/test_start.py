@@ -74,3 +74,11 @@ def test_help_imports_no_slow_modules() -> None:
     result = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True)
     assert "status" in result.stdout
     assert result.stdout.splitlines()[-1] == "[]"
+
+
+def test_process_that_used_duckdb_ends_without_leak_warnings() -> None:
+    code = "import duckdb, medmost.cli.start as start; duckdb.connect().close(); start.main()"
+    result = subprocess.run(
+        [sys.executable, "-c", code, "--version"], capture_output=True, text=True, check=True
+    )
+    assert result.stderr == ""

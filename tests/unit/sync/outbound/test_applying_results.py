@@ -32,8 +32,9 @@ from medmost.sync.pairs.planning import plan_pair
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.sync.pairs.working_set import WorkingSet
-from medmost.sync.waits.postpone import pending_parent
+from medmost.sync.waits.postpone import FAIL_AFTER_SECONDS, pending_parent
 from medmost.systems.contract import Accepted, Unready
+from medmost.systems.error_mapping import local_limit_error
 from support.engine.bench import NUMBER, Bench
 from support.stepped.systems import Behavior
 
@@ -846,6 +847,18 @@ def test_persistently_busy_system_counts_as_rejection(bench: Bench) -> None:
     set_attempts(bench, 8, WaitReason.AT_WORK)
     apply_result(bench, request, SendResult.WAIT, error=Transient("MM-SYS-BUSY", "", "", refusal=rejection()))
     assert (bench.row.state, waiting(bench)) == ("refused", None)
+
+
+def test_own_rate_limit_does_not_replace_the_error_of_a_failing_delivery(bench: Bench) -> None:
+    request = created(bench)
+    error = Transient("MM-SYS-DOWN", "", "")
+    error.explanation = ("HTTP 500", "")
+    apply_result(bench, request, SendResult.WAIT, error=error)
+    bench.clock.at += FAIL_AFTER_SECONDS + 1
+    apply_result(bench, request, SendResult.WAIT, error=local_limit_error(Side.EMIAS))
+    assert waiting(bench) == (DeliveryState.WAITING, WaitReason.RATE_LIMIT)
+    apply_result(bench, request, SendResult.WAIT, error=error)
+    assert waiting(bench) == (DeliveryState.FAILED, "MM-SYS-DOWN")
 
 
 def test_retry_delay_uses_jitter_of_context(bench: Bench) -> None:

@@ -22,7 +22,8 @@ async def test_journal_is_filtered_by_actor_type_and_date(tmp_path: Path) -> Non
         async def read(query: str) -> str:
             status, body = await client.request("GET", f"/journal?{query}")
             assert status == 200
-            return " ".join(visible_text(body.decode()).split())
+            without_filter = re.sub("<select.*?</select>", "", body.decode(), flags=re.DOTALL)
+            return " ".join(visible_text(without_filter).split())
 
         assert "Приостановлено: Талоны. Причина: плановые работы." in await read("")
         assert "Система сообщила" in await read("") or "Получены изменения" in await read("")

@@ -855,9 +855,10 @@ def test_own_rate_limit_does_not_replace_the_error_of_a_failing_delivery(bench: 
     error.explanation = ("HTTP 500", "")
     apply_result(bench, request, SendResult.WAIT, error=error)
     bench.clock.at += FAIL_AFTER_SECONDS + 1
-    apply_result(bench, request, SendResult.WAIT, error=local_limit_error(Side.EMIAS))
+    apply_result(bench, claimed(bench), SendResult.WAIT, error=local_limit_error(Side.EMIAS))
     assert waiting(bench) == (DeliveryState.WAITING, WaitReason.RATE_LIMIT)
-    apply_result(bench, request, SendResult.WAIT, error=error)
+    bench.clock.at += 3600
+    apply_result(bench, claimed(bench), SendResult.WAIT, error=error)
     assert waiting(bench) == (DeliveryState.FAILED, "MM-SYS-DOWN")
 
 

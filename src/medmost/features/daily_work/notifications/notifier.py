@@ -368,15 +368,16 @@ class Notifier:
 
         async def send(address: tuple[int, int], name: str, channel: str) -> dict[str, object]:
             pending = QueuedNotification(notification=notification, to=address, not_before=notification.at)
-            result = {"name": name, "channel": channel}
+            result: dict[str, object] = {"name": name, "channel": channel}
             try:
                 async with asyncio.timeout(timeout_seconds):
                     names = await self._recipients(address)
                     errors = [error for to in names if (error := await self._send_once(pending, to))]
             except TimeoutError:
                 return result | {"taken": False, "timed_out": True}
-            reason = {"reason": describe_failure(errors[0]).as_dict()} if errors else {}
-            return result | {"taken": not errors} | reason
+            if errors:
+                result["reason"] = describe_failure(errors[0]).as_dict()
+            return result | {"taken": not errors}
 
         await self.refresh_preferences()
         return await asyncio.gather(

@@ -8,6 +8,7 @@ import orjson
 
 from medmost.domain.record import Side
 from medmost.domain.safety_stops import ChangeType
+from medmost.domain.states import Presence
 from medmost.store.controls.held_changes import Selection
 from medmost.store.controls.safety_stops import SafetyStopRow
 from medmost.store.transaction import Transaction, query_in
@@ -35,11 +36,13 @@ def sent_before(tx: Transaction, stop: SafetyStopRow) -> tuple[dict[int, float],
     Returns:
         The time of each pair's write, newest first, and whether the search was cut short.
     """
-    operation = "delete" if stop.change_type == ChangeType.DELETES else "put"
-    outcomes = [f"{Side(stop.system).other} {operation} {result}" for result in ("ok", "accepted")]
+    source = Side(stop.system)
+    # A deleted visit is canceled with an update, so the source's presence identifies a deletion.
+    writes = [f"{source.other} {operation}" for operation in ("put", "delete")]
+    outcomes = [f"{write} {result}" for write in writes for result in ("ok", "accepted")]
     rows = tx.execute(
         "SELECT at, entry FROM journal WHERE act = 'answer' AND at >= ? AND at < ? "
-        "AND (entry LIKE ? OR entry LIKE ?) ORDER BY at DESC LIMIT ?",
+        f"AND ({' OR '.join(['entry LIKE ?'] * len(outcomes))}) ORDER BY at DESC LIMIT ?",
         (
             stop.opened_at - LOOKBACK_SECONDS,
             stop.opened_at + IN_FLIGHT_SECONDS,
@@ -56,6 +59,10 @@ def sent_before(tx: Transaction, stop: SafetyStopRow) -> tuple[dict[int, float],
         ).items():
             if outcome in outcomes:
                 sent.setdefault(int(pair), at)
-    query = "SELECT id, kind FROM pair WHERE id IN (?…)"
-    kinds = dict(query_in(tx, query, (), list(sent)))
-    return {pair: at for pair, at in sent.items() if kinds.get(pair) == stop.kind}, len(rows) == MAX_ENTRIES
+    query = f"SELECT id, kind, {'e' if source is Side.EMIAS else 'g'}_presence FROM pair WHERE id IN (?…)"
+    similar = {
+        id_
+        for id_, kind, presence in query_in(tx, query, (), list(sent))
+        if kind == stop.kind and (presence == Presence.GONE) == (stop.change_type == ChangeType.DELETES)
+    }
+    return {pair: at for pair, at in sent.items() if pair in similar}, len(rows) == MAX_ENTRIES

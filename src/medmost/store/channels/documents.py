@@ -145,7 +145,6 @@ _unpack = msgspec.msgpack.Decoder(DocumentContents).decode
 def add(tx: Transaction, cipher: Cipher, document: StoredDocument) -> StoredDocument:
     """Insert a document and return it with its new ID."""
     row = msgspec.structs.asdict(document) | {"patient_index": document.patient, "body": b""}
-    row["doctor_index"] = doctor_index(cipher, document.contents.doctor)
     for name in ("id", "patient", "contents"):
         del row[name]
     stored = msgspec.structs.replace(document, id=insert_returning_id(tx, TABLE, **row))
@@ -154,11 +153,13 @@ def add(tx: Transaction, cipher: Cipher, document: StoredDocument) -> StoredDocu
 
 
 def save(tx: Transaction, cipher: Cipher, document: StoredDocument) -> None:
-    """Update a document's state, contents and source record version."""
+    """Update a document's state, contents, doctor and source record version."""
     body = cipher.encrypt(TABLE, document.id, document.patient, zlib.compress(_pack(document.contents)))
+    doctor = doctor_index(cipher, document.contents.doctor)
     tx.execute(
-        "UPDATE document SET made_from = ?, state = ?, changed_at = ?, body = ? WHERE id = ?",
-        (document.made_from, document.state, document.changed_at, body, document.id),
+        "UPDATE document SET made_from = ?, state = ?, changed_at = ?, body = ?, doctor_index = ? "
+        "WHERE id = ?",
+        (document.made_from, document.state, document.changed_at, body, doctor, document.id),
     )
 
 

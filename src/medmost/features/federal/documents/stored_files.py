@@ -109,4 +109,6 @@ def _wordings(document: StoredDocument) -> Iterator[Wording]:
 def with_source(document: StoredDocument, draft: Draft) -> StoredDocument:
     """Return a document with a description of the data that its file was made from."""
     contents = replace(document.contents, source=draft.used.source(), inputs=draft.inputs)
+    if document.state is DocumentState.UNSIGNED:  # release 0.11.0 kept the separators of a СНИЛС
+        contents = replace(contents, doctor=draft.doctor)
     return replace(document, contents=contents)

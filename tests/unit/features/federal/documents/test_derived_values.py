@@ -7,10 +7,11 @@ from functools import partial
 from pathlib import Path
 
 import pytest
+from msgspec.structs import replace
 
 from medmost.features.federal.documents.drafts import _with_policy_type
 from medmost.store.channels import documents
-from support.documents.clinic import clinic, deliver, record, sign_all, waiting
+from support.documents.clinic import DOCTOR, clinic, deliver, record, restart, sign_all, waiting
 from support.fakes.remd import Register
 
 ENP = "7793499769073958"
@@ -40,6 +41,20 @@ async def test_doctor_is_found_by_a_snils_with_separators(tmp_path: Path) -> Non
         await deliver(env)
         count = partial(documents.count_to_sign, cipher=env.context.cipher, snils="08765430300")
         assert await env.database.read(count) == 1
+
+
+async def test_document_that_release_0_11_0_stored_with_separators_reaches_its_doctor(tmp_path: Path) -> None:
+    async with clinic(tmp_path) as env:
+        env.emias.put("result", record("result", doctor_snils="087-654-303 00"))
+        await deliver(env)
+        (document,) = await waiting(env)
+        cipher = env.context.cipher
+        released = replace(document, contents=replace(document.contents, doctor="087-654-303 00"))
+        await env.database.write(partial(documents.delete, ids=[document.id]))
+        released = await env.database.write(partial(documents.add, cipher=cipher, document=released))
+        await restart(env, tmp_path)
+        assert await waiting(env) == [replace(document, id=released.id)]
+        assert await env.database.read(partial(documents.count_to_sign, cipher=cipher, snils=DOCTOR)) == 1
 
 
 async def test_separate_fields_take_precedence(tmp_path: Path) -> None:

@@ -294,10 +294,11 @@ def recently_signed(
 def doctors(tx: Transaction, cipher: Cipher, state: DocumentState, limit: int) -> list[tuple[bytes, str]]:
     """Return the blind index and name of each doctor with documents in a state.
 
-    This is a loose index scan, which reads only one row per doctor.
+    This is a loose index scan, which reads only one row per doctor. The order must be that of the index, or
+    PostgreSQL sorts all documents of each doctor.
     """
     signers: list[tuple[bytes, str]] = []
-    clause = "WHERE state = ? AND doctor_index > ? ORDER BY doctor_index, id LIMIT 1"
+    clause = "WHERE state = ? AND doctor_index > ? ORDER BY doctor_index LIMIT 1"
     last = b""
     while len(signers) < limit and (files := _read(tx, cipher, clause, (state, last))):
         last = doctor_index(cipher, files[0].contents.doctor)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from pathlib import Path
+from unittest.mock import AsyncMock
 
 import pytest
 from msgspec.structs import replace
@@ -143,3 +144,17 @@ async def test_one_search_covers_an_organizations_documents(tmp_path: Path, mode
         clock.at += 60
         await deliver(env)
         assert register.searched == searches
+
+
+async def test_organizations_search_names_the_edition_of_its_documents(tmp_path: Path, monkeypatch) -> None:
+    register, clock = Register(), ManualClock()
+    remd = register.at(tmp_path)
+    monkeypatch.setattr(remd, "search", search := AsyncMock(return_value={}))
+    async with clinic(tmp_path, clock=clock, remd=remd, editions={"result": ("75",)}) as env:
+        for number in range(2):
+            env.emias.put("result", record("result", document_id=f"LAB-{number}"))
+        await deliver(env)
+        await sign_all(env, tmp_path)
+        clock.at += 601
+        await deliver(env)
+    assert [(call.args[0].edition, call.args[0].snils) for call in search.call_args_list] == [("75", "")]

@@ -118,6 +118,19 @@ async def test_signature_during_a_check_is_sent_at_once(tmp_path, monkeypatch) -
         assert register.received == [document.uid]
 
 
+async def test_signature_during_a_new_rendering_is_not_overwritten(tmp_path, monkeypatch) -> None:
+    register = Register()
+    async with clinic(tmp_path) as env:
+        env.emias.put("result", record("result"))
+        await deliver(env)
+        (document,) = await waiting(env)
+        signed = await signature(tmp_path, document.contents.file)
+        after_planning(monkeypatch, lambda: sign(env, document, signed))
+        own_codes = OwnCodes({"all": {NSI + "11.1080": {"own": "1"}}})
+        await restart(env, tmp_path, remd=register.at(tmp_path), own_codes=own_codes)
+        assert register.received == [document.uid]
+
+
 async def test_record_that_changes_during_rendering_is_offered_as_it_is_now(tmp_path, monkeypatch) -> None:
     async with clinic(tmp_path) as env:
         ref = env.emias.put("result", record("result", conclusion="first"))
@@ -168,6 +181,23 @@ async def test_simultaneous_results_and_their_duplicates_count_once(tmp_path) ->
         await register.work()
         await asyncio.gather(*(register.send_result(*message) for message in 2 * messages))
         assert (len(completed), await env.states("result")) == (3, {"level": 3})
+
+
+async def test_repeated_result_of_an_earlier_version_hides_no_simultaneous_registration(tmp_path) -> None:
+    register = Register()
+    register.silent = True
+    async with clinic(tmp_path, remd=register.at(tmp_path)) as env:
+        register.connect(env)
+        ref = None
+        results = []
+        for conclusion in ("first", "second"):
+            ref = env.emias.put("result", record("result", conclusion=conclusion), ref)
+            await deliver(env)
+            await sign_all(env, tmp_path)
+            results[:0] = [(uid, message) for uid, (message, _) in register.cards.items()]
+            await register.work()
+            await asyncio.gather(*(register.send_result(*result) for result in results))
+        assert (len(results), await env.states("result")) == (2, {"level": 1})
 
 
 async def test_file_is_not_stored_after_its_record_is_gone(tmp_path, monkeypatch) -> None:

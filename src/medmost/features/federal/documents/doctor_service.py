@@ -9,6 +9,7 @@ from medmost.app import App
 from medmost.domain.states import DocumentState, Presence, View
 from medmost.features.common.service import record_summary
 from medmost.features.federal.documents.cda.preview import read_preview
+from medmost.features.federal.documents.remd.error_table import names_organization_signature
 from medmost.features.federal.documents.remd.outcomes import is_authorized
 from medmost.features.federal.documents.schemas import (
     MAX_BATCH,
@@ -22,7 +23,12 @@ from medmost.features.federal.documents.schemas import (
 from medmost.features.federal.documents.service import load_if_consented
 from medmost.operations.viewer import disclose
 from medmost.store.channels import documents
-from medmost.store.channels.documents import OVERDUE_AFTER_SECONDS, DocumentFilter, StoredDocument
+from medmost.store.channels.documents import (
+    OVERDUE_AFTER_SECONDS,
+    DocumentFilter,
+    ReturnReason,
+    StoredDocument,
+)
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.working_set import WorkingSet
 
@@ -102,9 +108,7 @@ def _unsigned_row(
     edition = app.drafts.editions.get(document.edition)
     file = document.contents.file
     reason = document.contents.return_reason
-    returned: Literal["rejected", "changed"] | None = None
-    if reason is not None:
-        returned = "rejected" if reason.is_signature_rejected else "changed"
+    returned = None if reason is None else _cause_of_return(reason)
     return OwnDocument(
         id=document.id,
         edition_name={"ru": edition.name.ru, "en": edition.name.en} if edition else {"ru": "", "en": ""},
@@ -115,8 +119,15 @@ def _unsigned_row(
         digest=hashlib.sha256(file).hexdigest(),
         corrected_lines=None if registered is None else _new_lines(file, registered.contents.file),
         returned=returned,
-        rejection="" if reason is None else reason.detail,
+        rejection="" if reason is None or returned == "organization" else reason.detail,
     )
+
+
+def _cause_of_return(reason: ReturnReason) -> Literal["rejected", "organization", "changed"]:
+    """Release 0.11.0 also discarded the doctor's signature if РЭМД rejected that of the organization."""
+    if not reason.is_signature_rejected:
+        return "changed"
+    return "organization" if names_organization_signature(reason.detail) else "rejected"
 
 
 def _new_lines(file: bytes, previous: bytes) -> list[str]:

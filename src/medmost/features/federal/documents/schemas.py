@@ -139,7 +139,7 @@ class OwnDocument(Struct, kw_only=True):
     file: str
     digest: str
     corrected_lines: list[str] | None
-    returned: Literal["rejected", "changed"] | None
+    returned: Literal["rejected", "organization", "changed"] | None
     rejection: str
 
 

@@ -139,6 +139,10 @@ async def test_documents_that_need_attention_come_before_a_full_batch(env, docto
     ("reason", "sentence"),
     [
         (ReturnReason(True, "её ЭП <не> верна"), "REMD has rejected your signature. Её ЭП <не> верна"),
+        (
+            ReturnReason(True, "подпишите действующим сертификатом. РЭМД: ЭП МО не верна"),  # from 0.11.0
+            "REMD has rejected the organization's signature, and yours was not kept.",
+        ),
         (ReturnReason(False), "The document has changed since you signed it."),
     ],
 )

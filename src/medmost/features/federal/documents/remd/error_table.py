@@ -111,16 +111,13 @@ UNRECOGNIZED: Final = ErrorAction(
 SEARCH_REJECTED: Final = ErrorAction("", *_("REMD rejected the document search"))
 _UNKNOWN_CODE: Final = ErrorAction("", *_("REMD returned an unknown code"))
 
+_ORGANIZATION_SIGNATURE: Final = re.compile(
+    r"\b(ЭЦ?П|подпис(ь|и|ью)|сертификат\w*)\s+(МО|(медицинской\s+)?организации)\b|\bORG_[A-Z]+ \[",
+    re.IGNORECASE,
+)
 _WORDINGS: Final = (
     (None, re.compile(r"не\s+привязана\s+к\s+РМИС", re.IGNORECASE), "NO_RMIS"),
-    (
-        "signature",
-        re.compile(
-            r"\b(ЭЦ?П|подпис(ь|и|ью)|сертификат\w*)\s+(МО|(медицинской\s+)?организации)\b|\bORG_[A-Z]+ \[",
-            re.IGNORECASE,
-        ),
-        "ORG_SIGNATURE_OCCURRENCE_MISMATCH",
-    ),
+    ("signature", _ORGANIZATION_SIGNATURE, "ORG_SIGNATURE_OCCURRENCE_MISMATCH"),
     ("content", re.compile(r"^\s*Справочник\s+OID", re.IGNORECASE), "INVALID_DICTIONARY_VERSION"),
     ("dictionary", re.compile(r"^\s*Подразделение\b", re.IGNORECASE), "NO_DEPARTMENT"),
 )
@@ -168,6 +165,11 @@ def action_for(actions: Mapping[str, ErrorAction], code: str, detail: str) -> Er
         if category in (None, action.next) and wording.search(detail):
             return actions.get(exact_code) or _builtin_actions()[exact_code]
     return action
+
+
+def names_organization_signature(reason: str) -> bool:
+    """Return whether the words of РЭМД in a rejection's reason concern the organization's signature."""
+    return _ORGANIZATION_SIGNATURE.search(reason.partition(BEFORE_DETAIL)[2]) is not None
 
 
 def administrator_code(code: str) -> str:

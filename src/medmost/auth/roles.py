@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from enum import StrEnum
 from typing import Final
 
@@ -88,8 +89,7 @@ class SignedInUser(msgspec.Struct, frozen=True, kw_only=True):
     Attributes:
         csrf: The token that must accompany every state-changing request of this session.
         fresh: Whether the user authenticated recently.
-        organization: OID of the only organization whose double entry the user can view and review. Empty
-            means all.
+        organization: OID of the only clinic whose lists and figures the user can view. Empty means all.
     """
 
     name: str
@@ -105,3 +105,7 @@ class SignedInUser(msgspec.Struct, frozen=True, kw_only=True):
 
     def may(self, right: Right | str) -> bool:
         return Right(right) in RIGHTS[self.role]
+
+    def covers(self, clinics: Iterable[str]) -> bool:
+        """Return whether the user may see the figures of each of these clinics."""
+        return all(self.organization in ("", oid) for oid in clinics)

@@ -21,7 +21,7 @@ class UserAccount(msgspec.Struct, frozen=True, kw_only=True):
         password: An Argon2id hash in PHC format, or empty if the user signs in through an OpenID provider.
         disabled_at: When the account was disabled, or None if it is enabled.
         subject: The user's identifier at the OpenID provider.
-        organization: OID of the only organization whose double entry a clerk can view. Empty means all.
+        organization: OID of the only clinic whose lists and figures the user can view. Empty means all.
     """
 
     name: str

@@ -39,9 +39,7 @@ SnilsOption = Annotated[
 ]
 OrganizationOption = Annotated[
     str,
-    typer.Option(
-        "--organization", help="OID of the organization whose double entry the user can see, or all"
-    ),
+    typer.Option("--organization", help="OID of the clinic whose lists the user can see, or all"),
 ]
 RoleOption = Annotated[str | None, typer.Option("--role", help=", ".join(Role))]
 
@@ -112,7 +110,7 @@ def _save_user(config: Path | None, request: AddUser | SetRole, json: bool) -> N
     """Save an account, and explain on stderr what its clinic limits and from when."""
     exit_code, result = perform(config, request)
     if request.organization.strip() not in ("", ALL_ORGANIZATIONS):
-        message = _("The clinic limits only double entry. On other pages, the user sees all clinics.")
+        message = _("The clinic limits lists and figures. A search still finds the patients of all clinics.")
         err.print(localized(message))
     if MISSING_ORGANIZATION in result:
         message = _(

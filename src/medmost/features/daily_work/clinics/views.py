@@ -107,9 +107,7 @@ async def _render(
 ) -> Response[str]:
     connections = await ports.run(ListClinicConnections())
     own = current_user(request).organization
-    proposals = [
-        row for row in await ports.run(ListConnectionProposals()) if not own or {*row.clinics} == {own}
-    ]
+    proposals = await ports.run(ListConnectionProposals())
     rejections = await ports.effects([RejectConnection(list(row.clinics), row.kind) for row in proposals])
     approvals = await ports.effects([ConnectClinics(list(row.clinics), row.kind) for row in proposals])
     found = await ports.run(ListClinicActivity(filters["search"], own))

@@ -45,7 +45,11 @@ CHANGE_FILTER_LABELS: Final = Choices(
 async def safety_stops(request: WebRequest, ports: Ports) -> Response[str]:
     """List the active safety stops with the number of changes that each one holds."""
     rows = []
+    elsewhere = []
     for active in await ports.run(ListSafetyStops()):
+        if not current_user(request).covers(active.clinics):
+            elsewhere.append(active)
+            continue
         try:
             rows.append(await ports.run(ShowSafetyStop(active.id, limit=1)))
         except MedmostError:  # the safety stop was released in the meantime
@@ -54,6 +58,7 @@ async def safety_stops(request: WebRequest, ports: Ports) -> Response[str]:
         request,
         "safety_stops.html",
         safety_stops=rows,
+        elsewhere=elsewhere,
         releases=await _full_releases(ports, rows),
         reasons=REASONS,
     )

@@ -238,7 +238,7 @@ class SyncNow(Request[SyncResult]):
 class ShowCounts(Request[dict[str, int]]):
     """Count the items that need an operator, by list
 
-    `organization` restricts the double-entry count to one organization. If it is empty, all are counted.
+    `organization` restricts the tasks and double entry to one clinic. If it is empty, all are counted.
     `doctor` is a SNILS, and adds the number of that doctor's unsigned documents as `signing`. `role` counts
     only the tasks on which that role can act.
     """

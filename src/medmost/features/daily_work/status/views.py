@@ -79,7 +79,7 @@ async def overview(ports: ConsolePorts, lang: Lang, me: SignedInUser | None) -> 
     coverage = await maybe_await(ports.coverage())
     items = filter_for_user(attention, me)
     now = datetime.now(UTC)
-    role = me.role if me else ""
+    role = me.role if me and not me.organization else ""  # a limited user's menu counts only one clinic
     return build_overview(
         status,
         items,

@@ -10,6 +10,7 @@ from datetime import datetime
 from typing import Any, Final
 
 from litestar import Response, get, post
+from litestar.exceptions import PermissionDeniedException
 from litestar.params import FromPath
 from litestar.response import Redirect
 
@@ -249,7 +250,7 @@ def _proposed_dates(recipients: list[Recipient]) -> dict[str, str]:
 async def _safety_stops(ports: ConsolePorts, ids: list[int]) -> list[HeldChanges]:
     stops = []
     for id_ in ids:
-        with suppress(Fatal):  # the stop was released in the meantime
+        with suppress(Fatal, PermissionDeniedException):  # it was released, or also holds other clinics
             stops.append(await ports.run(ShowSafetyStop(id_, limit=1)))
     return stops
 

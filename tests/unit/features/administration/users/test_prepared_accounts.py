@@ -96,7 +96,7 @@ def test_command_explains_the_limit_on_stderr(
         cli.role_(name="nina", role="operator", organization=CLINIC, json=True)
     printed = capsys.readouterr()
     assert json.loads(printed.out)["changed"] == "nina"
-    assert "limits only double entry" in printed.err
+    assert "limits lists and figures" in printed.err
     assert "when nina first signs in" in printed.err
 
 

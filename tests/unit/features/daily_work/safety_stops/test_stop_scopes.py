@@ -9,6 +9,7 @@ from typing import Any
 
 import pytest
 
+from medmost.auth import store as accounts
 from medmost.dispatch import run
 from medmost.domain.record import Side
 from medmost.domain.safety_stops import Limit
@@ -23,7 +24,7 @@ from medmost.store.backends.postgresql import PostgresqlDatabase
 from medmost.store.controls import safety_stops
 from medmost.store.records import deliveries
 from medmost.store.records.cursors import MIN_PERIOD_SECONDS
-from support.console.server import app_of
+from support.console.server import app_of, console_env
 from support.memory.app import MemoryEnv, memory_env
 from support.memory.backlog import days_ago
 from support.memory.patients import (
@@ -294,3 +295,24 @@ async def test_stop_lists_the_deletions_sent_before_it_and_the_clinics_behind_it
     assert (stop.clinics, facts.clinics) == ([], [(oid(1), 3), (oid(2), 2), (oid(3), 2)])
     assert (facts.sent_count, len(facts.sent), facts.is_partial) == (3, 3, False)
     assert {row.pair for row in facts.sent}.isdisjoint(row.pair for row in held.rows)
+
+
+@pytest.mark.parametrize(("own", "status"), [(0, 200), (1, 403)])
+async def test_limited_user_sees_no_counts_of_another_clinics_stop(
+    tmp_path: Path, own: int, status: int
+) -> None:
+    async with console_env(tmp_path) as env:
+        env.backend.context.limits.deletes = Limit(percent=0, least=ALLOWED)
+        await register_patients(env.backend)
+        city = City(env.backend, tmp_path)
+        (refs,) = await city.fill(clinics=1, each=9)
+        await city.delete(*refs[:8])
+        (stop,) = await run(city.app, ListSafetyStops())
+        await env.backend.database.write(lambda tx: accounts.set_organization(tx, "operator", oid(own)))
+        async with env.browser("operator") as client:
+            listed = (await client.request("GET", "/brakes"))[1]
+            assert (await client.request("GET", f"/api/v1/brakes/{stop.id}"))[0] == status
+            page_status, page = await client.request("GET", f"/brakes/{stop.id}")
+    assert b"data-brake=" in listed
+    assert (b"data-held" in listed) == (status == 200)
+    assert (page_status, "data-origin" in str(page)) == (status, False)

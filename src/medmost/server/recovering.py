@@ -22,6 +22,7 @@ from medmost.config import Config, load_config
 from medmost.config.errors import SecretUnavailable
 from medmost.config.file_changes import load_with_digests
 from medmost.domain.errors import Fatal, MedmostError, Unusable
+from medmost.features.daily_work.notifications.write_alert import WriteAlert
 from medmost.server import supervisor
 from medmost.server.http import serve
 from medmost.sleep import sleep_unless_stopped
@@ -30,6 +31,7 @@ log = structlog.get_logger()
 RETRY_SECONDS: Final = 2.0
 SECRET_SECONDS: Final = 5.0
 STABLE_SECONDS: Final = 60.0
+ALERT_SECONDS: Final = 10.0
 _ALWAYS_RETRIED: Final = (
     "MM-STATE-CONTENDED",
     "MM-STATE-NAME",
@@ -51,6 +53,7 @@ class _Incident:
 
     def __init__(self) -> None:
         self.code = ""
+        self.app: App | None = None  # the latest one, which still knows the contacts after it is closed
         self._ending: asyncio.TimerHandle | None = None
 
     def failed(self, error: Unusable) -> None:
@@ -70,6 +73,17 @@ class _Incident:
     def _end(self) -> None:
         log.info("the state database is available again, work resumed", after=self.code)
         self.code = ""
+
+    async def alert_contacts(self) -> None:
+        """Report this failure, or commits that have stopped, until canceled."""
+        alert = WriteAlert()
+        while True:
+            await asyncio.sleep(ALERT_SECONDS)
+            if (app := self.app) is not None:
+                with contextlib.suppress(MedmostError):  # the database has failed again
+                    await alert.update(
+                        app.notifier, self.code or app.database.stalled, app.config.notices.lang
+                    )
 
 
 async def run_supervised(load: Callable[[], Config], main: Callable[[Config], Awaitable[None]]) -> None:
@@ -96,6 +110,7 @@ async def serve_through_outages(
     on_signals: Callable[[], asyncio.Event],
     *,
     has_console: bool,
+    notifies: bool = False,
 ) -> None:
     """Open and serve the application until a signal arrives, and reopen it after a database outage.
 
@@ -103,6 +118,7 @@ async def serve_through_outages(
         on_signals: Installs the signal handlers and returns the event that they set. It is called after the
             first start, so that a signal can still interrupt a long migration.
         has_console: Whether this process owns the console's port, and must respond on it during an outage.
+        notifies: Whether this process sends the notifications.
 
     Raises:
         Fatal: The first start failed, or the failure is not one that waiting can fix.
@@ -110,7 +126,9 @@ async def serve_through_outages(
     terminated = asyncio.Event()
     incident = _Incident()
     started = waiting = False
-    async with contextlib.AsyncExitStack() as outage:
+    async with contextlib.AsyncExitStack() as background, contextlib.AsyncExitStack() as outage:
+        if notifies:
+            background.callback(asyncio.create_task(incident.alert_contacts()).cancel)
         while not terminated.is_set():
             try:
                 async with contextlib.AsyncExitStack() as opened:
@@ -122,6 +140,7 @@ async def serve_through_outages(
                         started = True
                     await outage.aclose()
                     waiting = False
+                    incident.app = app
                     incident.reopened()
                     try:
                         await _serve_until(terminated, app, serve_app)

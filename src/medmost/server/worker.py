@@ -52,7 +52,12 @@ async def work(config: Config, roles: frozenset[str]) -> None:
         await _perform(app, stop, roles)
 
     await serve_through_outages(
-        config, open_when_key_is_available, perform, stop_on_signals, has_console=bool(roles & SERVES)
+        config,
+        open_when_key_is_available,
+        perform,
+        stop_on_signals,
+        has_console=bool(roles & SERVES),
+        notifies="notify" in roles,
     )
 
 

@@ -70,3 +70,36 @@ async def test_permanent_failure_ends_the_process(tmp_path: Path, step: str, on_
 
 async def test_signal_interrupts_reopening(tmp_path: Path) -> None:
     await run(tmp_path, "serve SERVER", "hang")
+
+
+async def test_contacts_hear_of_stalled_commits_until_the_database_is_open_again(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    config: Any = SimpleNamespace(
+        folder=tmp_path, state=SimpleNamespace(on_server=True), notices=SimpleNamespace(lang="en")
+    )
+    stalls = ["MM-STATE-STALLED", None]
+    reported: list[str | None] = []
+
+    async def update(_self: Any, _notifier: Any, code: str | None, _lang: str) -> None:
+        reported.append(code)
+
+    @asynccontextmanager
+    async def open_app(_: Any) -> AsyncIterator[Any]:
+        if reported and "MM-STATE-SERVER" not in reported:
+            raise Unusable("MM-STATE-SERVER", "", "")
+        yield SimpleNamespace(config=config, notifier=None, database=SimpleNamespace(stalled=stalls.pop(0)))
+
+    async def serve_app(app: Any, _stop: asyncio.Event) -> None:
+        while app.database.stalled not in reported:
+            await asyncio.sleep(0.001)
+        if app.database.stalled:
+            raise Unusable("MM-STATE-SERVER", "", "")
+
+    monkeypatch.setattr(recovering, "ALERT_SECONDS", 0.001)
+    monkeypatch.setattr(recovering.WriteAlert, "update", update)
+    async with asyncio.timeout(30):
+        await recovering.serve_through_outages(
+            config, open_app, serve_app, asyncio.Event, has_console=False, notifies=True
+        )
+    assert list(dict.fromkeys(reported)) == ["MM-STATE-STALLED", "MM-STATE-SERVER", None]

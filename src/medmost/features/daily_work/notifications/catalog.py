@@ -86,6 +86,17 @@ NOTIFICATIONS: Final = {
             "this must be reported. `medmost conflicts list` shows the records that need a decision."
         ),
     ),
+    "database": (
+        NotificationText("the database accepts no writes"),
+        NotificationText(
+            "{since}: medmost cannot write to its database ({code}), so nothing is delivered.\n"
+            "What to do: check the database server. Work resumes automatically."
+        ),
+    ),
+    "writable": (
+        NotificationText("the database accepts writes again"),
+        NotificationText("{until}: work has resumed."),
+    ),
     "disk": (
         NotificationText("low disk space"),
         NotificationText(

@@ -10,7 +10,7 @@ import re
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import AbstractContextManager
 from datetime import UTC, datetime, timedelta
-from itertools import product
+from itertools import compress, product
 from types import MappingProxyType
 from typing import Final
 
@@ -387,6 +387,29 @@ class Notifier:
                 for url_index, channel in enumerate(address_labels(person))
             )
         )
+
+    def due_addresses(self, notification: Notification) -> set[tuple[int, int]]:
+        """Return the addresses that may get a notification now, by the preferences that were last loaded."""
+        now = self._clock()
+        return {
+            (contact_id, url_index)
+            for contact_id, person in self.recipients.items()
+            if _should_notify(person, contact_id, notification, ())
+            and _send_time(person, notification, self._night, self._preferences.silences, now) == now
+            for url_index in range(len(person.urls))
+        }
+
+    async def send_unsaved(
+        self, notification: Notification, addresses: set[tuple[int, int]]
+    ) -> set[tuple[int, int]]:
+        """Send a notification once, without the database. Return the addresses at which anyone took it."""
+
+        async def send(address: tuple[int, int]) -> bool:
+            pending = QueuedNotification(notification=notification, to=address, not_before=notification.at)
+            return None in [await self._send_once(pending, name) for name in await self._recipients(address)]
+
+        taken = await asyncio.gather(*map(send, addresses))
+        return set(compress(addresses, taken))
 
     async def _current_state(self) -> NotifierState:
         if self._state is None or not self._owns_state:

@@ -30,6 +30,7 @@ from medmost.features.daily_work.notifications.service import check_hosts
 from medmost.features.daily_work.notifications.shifts import uncovered_hours
 from medmost.features.daily_work.notifications.silences import ConsoleContact, NotifyPreferences, SilenceRule
 from medmost.features.daily_work.notifications.state import Event, NotifierState, decode, encode
+from medmost.features.daily_work.notifications.write_alert import WriteAlert
 from support.console.server import console_env
 from support.e2e.smtp_server import MailHandler, mail_server, mailbox
 
@@ -952,3 +953,27 @@ async def test_failed_test_notification_gives_the_reason_without_quoting_it(
     (result,) = await Failing().notifier.send_test()
     assert expected in result["reason"]["en"]
     assert error not in str(result)
+
+
+async def test_contacts_are_told_once_that_the_database_accepts_no_writes() -> None:
+    people = (
+        Recipient(name="Дежурный", urls=("duty://one",), least="critical"),
+        Recipient(name="Начальник", urls=("duty://head",), after=1),
+        *OFFICE.people,
+    )
+    harness = NotifierHarness(ContactSettings(people=people), lang="en")
+    alert = WriteAlert()
+    for code, is_failing in [(None, False), ("MM-STATE-SERVER", True)] + [("MM-STATE-SERVER", False)] * 3:
+        harness.failing_urls = {"duty://one"} if is_failing else set()
+        await alert.update(harness.notifier, code, "en")
+        harness.now += timedelta(seconds=30)
+    assert [(url, title) for url, title, _ in harness.sent] == [
+        (url, "medmost: the database accepts no writes") for url in ("duty://one", "duty://head")
+    ]
+    harness.restart()
+    for _ in range(2):
+        await alert.update(harness.notifier, None, "en")
+    assert sorted((url, title) for url, title, _ in harness.sent[2:]) == [
+        (url, "medmost: the database accepts writes again") for url in ("duty://head", "duty://one")
+    ]
+    assert harness.saves == 0

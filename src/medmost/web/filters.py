@@ -44,9 +44,12 @@ def list_query(request: WebRequest) -> dict[str, Any]:
 def parse_filters(request: WebRequest, *names: str) -> dict[str, Any]:
     """Return `kind`, `state`, `after` and the filters in `names` from the query string.
 
-    Values that are not among a filter's choices are ignored.
+    Values that are not among a filter's choices are ignored. So is a clinic outside the user's limit.
     """
-    return list_query(request) | valid_filters({name: request.query_params.get(name, "") for name in names})
+    filters = valid_filters({name: request.query_params.get(name, "") for name in names})
+    if "clinic" in filters and (user := optional_user(request)) and not user.covers([filters["clinic"]]):
+        del filters["clinic"]
+    return list_query(request) | filters
 
 
 def valid_filters(filters: Mapping[str, str]) -> dict[str, Any]:

@@ -47,6 +47,7 @@ async def text(client: Client, path: str) -> str:
 async def test_no_page_or_route_names_the_other_clinic(env: ConsoleEnv) -> None:
     (shared,) = (task.id for task in await run(env.app, ListTasks()) if task.count == 3)
     paths = ["/tasks", f"/tasks/{shared}", "/clinics", "/api/v1/clinics", f"/api/v1/tasks/{shared}"]
+    paths += [f"/tasks?clinic={SOUTH}", f"/print/waiting?clinic={SOUTH}"]
     paths += [f"/api/v1/clinics/{name}" for name in ("activity", "connections", "proposals")]
     for role, is_named in (("operator", False), ("senior", True)):
         async with env.browser(role) as client:

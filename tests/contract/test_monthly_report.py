@@ -207,3 +207,14 @@ async def test_totals_are_kept_for_25_months(worker: StartWorker, clock: ManualC
             await database.write(partial(monthly_counts.purge, now=clock.at))
             assert (await totals(clinic, "2026-10")).new_links == expected
         assert await database.read(partial(monthly_counts.totals, month="2026-10")) == {}
+
+
+async def test_withdrawal_on_paper_is_not_counted_again_when_the_link_ends(worker: StartWorker) -> None:
+    async with worker("main") as clinic:
+        env = clinic.env
+        await env.link(FIRST, SECOND)
+        await env.database.write(
+            lambda tx: tx.execute("UPDATE link SET suspension = 'withdrawn' WHERE id = 1")
+        )
+        await env.database.write(lambda tx: link_counts.add_withdrawals(tx, "id", [1, 2], OCTOBER))
+        assert (await totals(clinic, "2026-10")).withdrawals == 1

@@ -75,3 +75,10 @@ async def test_monthly_totals_are_refused(env: ConsoleEnv) -> None:
         async with env.browser(role) as client:
             assert [(await client.request("GET", path))[0] for path in paths] == [status] * 3
             assert ('name="month"' in await text(client, "/shift")) == (status == 200)
+
+
+async def test_consent_of_one_patient_is_found_whatever_their_clinic(env: ConsoleEnv) -> None:
+    await env.backend.database.write(lambda tx: accounts.set_organization(tx, "link-officer", NORTH))
+    async with env.browser("link-officer") as client:
+        assert (await client.request("GET", "/api/v1/links"))[1] == []
+        assert len((await client.request("GET", "/api/v1/links?patient=1"))[1]) == 1

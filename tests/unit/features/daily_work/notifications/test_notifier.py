@@ -977,3 +977,13 @@ async def test_contacts_are_told_once_that_the_database_accepts_no_writes() -> N
         (url, "medmost: the database accepts writes again") for url in ("duty://head", "duty://one")
     ]
     assert harness.saves == 0
+
+
+async def test_incident_that_ends_just_before_the_shift_is_not_listed() -> None:
+    harness = NotifierHarness(OFFICE, lang="en")
+    for kind in ("policy", "result"):
+        await harness.emit("brake", object_kind=kind, code="MM-BRAKE-DELETES")
+    await harness.advance(23 * 3600 - 1, step=3600)
+    await harness.emit("brake-ok", object_kind="policy", code="MM-BRAKE-DELETES")
+    await harness.advance(60)
+    assert harness.titles == ["medmost: EMIAS: safety stop triggered for Results"]

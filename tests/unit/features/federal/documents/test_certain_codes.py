@@ -130,3 +130,17 @@ def test_right_document_of_release_0_9_is_reproduced_so_that_its_signature_stays
         category = "laboratory" if edition in ("186", "75") else "diagnostic"
         document = result(*RELEASED_ROWS, edition=edition, category=category, study_code="7014145")
     assert hashlib.sha256(document.body).hexdigest()[:12] == digest
+
+
+@pytest.mark.parametrize(
+    ("position", "codes"),
+    [
+        ("110", {"110"}),
+        ("врач-терапевт участковый", {"110"}),
+        ("Врач-терапевт участковый (стажёр)", set()),
+        ("Терапевт", set()),
+    ],
+)
+def test_position_is_coded_by_its_exact_official_title(position: str, codes: set[str]) -> None:
+    document = result(doctor_post=position)
+    assert (codes_in(document.body, "11.1002"), bool(document.problems)) == (codes, not codes)

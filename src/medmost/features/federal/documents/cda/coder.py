@@ -13,6 +13,9 @@ from medmost.features.federal.documents.dictionaries.model import Coding, Dictio
 from medmost.translation import Message
 from medmost.translation import gettext as _
 
+POSITIONS = "1.2.643.5.1.13.13.11.1002"
+"""Clinics often store a position by its official title instead of its code."""
+
 
 class ClinicCodes(msgspec.Struct, frozen=True):
     """The clinic's own codes for one record.
@@ -148,6 +151,8 @@ def _official(dictionary: Dictionary, text: str, *, by_name: bool) -> list[Codin
     if by_name:
         return dictionary.named(text)
     coding = dictionary.coding(text)
+    if coding is None and dictionary.oid == POSITIONS:  # a remark in parentheses may mean another position
+        return [each for each in dictionary.named(text) if each.name.casefold() == text.casefold()]
     return [coding] if coding else []
 
 

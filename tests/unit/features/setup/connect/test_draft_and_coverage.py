@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+import yaml
 
 from medmost.config.guesses import guesses_of
 from medmost.config.system_files import kind_folders, systems_in, validate_definitions
@@ -265,3 +266,30 @@ def test_schedule_of_a_booking_is_not_looked_up_by_its_doctor(tmp_path: Path) ->
     visit = validated(tmp_path)["visit"].read(Side.EMIAS, lists["visits"][0])
     doctor = systems_in(tmp_path)[Side.EMIAS].for_kind("visit").ids["doctor"]
     assert (visit.fields["schedule_id"], doctor.id, doctor.match) == ("2", "schedule_id", ())
+
+
+def test_doctor_id_leads_to_the_doctors_if_the_api_also_has_schedules(tmp_path: Path) -> None:
+    times = {"begin": "2026-01-05T09:00:00+03:00", "end": "2026-01-05T09:20:00+03:00"}
+    lists = {
+        "patients": PATIENT,
+        "doctors": {"surname": "Белова", "firstname": "Елена", "snils": "112-233-445 95", "post": "Терапевт"},
+        "schedules": {"doctor_id": 1, "cabinet": "101"},
+        "slots": {"schedule_id": 1, "doctor_id": 1, **times},
+        "appointments": {"patient_id": 1, "slot_id": 1, "doctor_id": 1, **times},
+        "lab-results": {"patient_id": 1, "doctor_id": 1, "title": "Анализ"},
+    }
+    for name, row in lists.items():
+        (tmp_path / f"{name}.json").write_text(json.dumps([{"id": 1, "updated_at": times["end"], **row}]))
+    written = write_draft([tmp_path], tmp_path, "emias", "en")
+    kinds = yaml.safe_load(written.files[0].read_text())["kinds"]
+    assert {kinds[kind]["ids"]["doctor"]["of"] for kind in ("schedule", "visit", "result")} == {"doctors"}
+    paths = {
+        (kind, field.name): field.emias.at
+        for kind, mapping in validated(tmp_path).items()
+        for field in mapping.rule.fields
+        if field.emias
+    }
+    assert paths["schedule", "doctor_snils"] == "medmost.doctor.snils"
+    assert paths["schedule", "speciality_name"] == "medmost.doctor.speciality_name"
+    assert paths["visit", "schedule_id"] == "medmost.slot.schedule"
+    assert paths["result", "doctor_post"] == "medmost.doctor.post"

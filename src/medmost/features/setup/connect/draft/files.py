@@ -20,6 +20,7 @@ from medmost.features.setup.connect.draft.relations import (
     doctor_matches,
     draft_depends,
     draft_ids,
+    separate_doctors,
     slot_copies,
     status_signs,
 )
@@ -96,14 +97,14 @@ def missing_list_advice(kinds: Sequence[str], unused_paths: Sequence[str]) -> Me
 def _draft_kinds(api: Api) -> tuple[dict[str, Drafted], dict[str, Any], dict[str, Any]]:
     """Return the matches, the section of the system file and the overlay of each kind found."""
     drafted: dict[str, Drafted] = {}
-    kinds = {}
-    overlays = {}
+    kinds, overlays = {}, {}
+    doctors = separate_doctors(api)
     for kind, mapping in load_mappings().items():  # a kind follows those that it refers to
         rule = mapping.rule
         resource = find_resource(api, kind, personal=rule.personal)
         if resource is None:
             continue
-        ids, provided = draft_ids(kind, resource, drafted)
+        ids, provided = draft_ids(kind, resource, drafted, doctors)
         patient_id = vocabulary.named(vocabulary.PATIENT_ID, resource.members) if rule.patient else None
         references = [patient_id, *(entry["id"] for entry in ids.values() if "through" not in entry)]
         references += vocabulary.resource_types(resource.members)
@@ -147,7 +148,9 @@ def _draft_kinds(api: Api) -> tuple[dict[str, Drafted], dict[str, Any], dict[str
             keys["find"] = Guess(search, _("the search that prevents duplicates"))
         overlays[kind] = draft_overlay(
             rule,
-            _with_matched(members, resource.members | _referenced_values(ids, drafted), matches),
+            _with_matched(
+                members, resource.members | _referenced_values(ids, [*drafted.values(), doctors]), matches
+            ),
             matches,
             ignored=_ignored(
                 resource, members, [*references, *(path for sign in signs.values() for path in sign)]
@@ -174,9 +177,9 @@ def _with_matched(members: Members, others: Members, matches: dict[str, str]) ->
     return members | {path: others[path] for path in matches.values() if path in others}
 
 
-def _referenced_values(ids: dict[str, Any], drafted: dict[str, Drafted]) -> Members:
+def _referenced_values(ids: dict[str, Any], drafted: Sequence[Drafted | None]) -> Members:
     """Return the samples of the values that `ids` provides, which reveal their formats."""
-    members = {resource.name: resource.members for resource, __ in drafted.values()}
+    members = {each.resource.name: each.resource.members for each in drafted if each}
     return {
         f"medmost.{name}.{member}": members[entry["of"]].get(path, [])
         for name, entry in ids.items()

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from dataclasses import replace
 from typing import Any, Final, NamedTuple
 
 from medmost.domain.record import POLICY
@@ -11,7 +12,12 @@ from medmost.features.rollout.mappings.members import plain_name, rows_in
 from medmost.features.setup.connect.draft import vocabulary as names
 from medmost.features.setup.connect.draft.api_description import Api, sampled_members
 from medmost.features.setup.connect.draft.marked_yaml import UNKNOWN
-from medmost.features.setup.connect.draft.system_keys import Resource, records_in
+from medmost.features.setup.connect.draft.system_keys import (
+    Resource,
+    find_resource,
+    lists_doctors,
+    records_in,
+)
 from medmost.features.setup.connect.draft.vocabulary import named
 
 _REFERENCES: Final = {
@@ -28,6 +34,8 @@ _DOCTOR_FIELDS: Final = {
     "speciality_name": "speciali?ty(name)?",
     POST: "(doctor)?(position|post)(code|nsi|nsicode)? nsi(position|post)(code)?",
 }
+_POST_TITLE: Final = "post_title"
+"""The position of a doctor as a title, which a document accepts but a schedule does not."""
 _STATUS_FLAGS: Final = {
     "slot": (("(is)?(booked|busy|taken)", "busy", "free"), ("(is)?(free|available)", "free", "busy")),
     "policy": (("(is)?active", "active", "closed"),),
@@ -57,6 +65,21 @@ def doctor_matches(resource: Resource) -> dict[str, str]:
     return {field: path for field, path in paths.items() if path is not None}
 
 
+def separate_doctors(api: Api) -> Drafted | None:
+    """Return the doctors if the API has them as well as schedules, which then only refer to them."""
+    schedules = find_resource(api, "schedule", personal=False)
+    if schedules is None or lists_doctors(schedules.listing):
+        return None
+    endpoints = [endpoint for endpoint in api.endpoints if lists_doctors(endpoint)]
+    doctors = find_resource(replace(api, endpoints=endpoints), "schedule", personal=False)
+    if doctors is None:
+        return None
+    matches = doctor_matches(doctors)
+    if POST not in matches and (title := named(_DOCTOR_FIELDS[POST], doctors.members)):
+        matches = {"speciality_name": title, _POST_TITLE: title} | matches
+    return Drafted(doctors, matches)
+
+
 def status_signs(kind: str, resource: Resource) -> dict[str, Any]:
     """Return the conditions for `signs.status` if the record has a flag instead of a status."""
     for patterns, if_true, if_false in _STATUS_FLAGS.get(kind, ()):
@@ -66,19 +89,24 @@ def status_signs(kind: str, resource: Resource) -> dict[str, Any]:
 
 
 def draft_ids(
-    kind: str, resource: Resource, drafted: dict[str, Drafted]
+    kind: str, resource: Resource, drafted: dict[str, Drafted], doctors: Drafted | None
 ) -> tuple[dict[str, Any], dict[str, str]]:
     """Return the entries of `ids` for a kind, and the path of each field that they provide."""
     ids: dict[str, Any] = {}
     fields: dict[str, str] = {}
     sources: dict[str | None, Resource] = {None: resource}  # by the reference that leads to it
-    for name in {"visit": ("slot", "doctor", "clinic"), "result": ("doctor", "clinic")}.get(
-        kind, ("clinic",)
-    ):
+    references = {
+        "visit": ("slot", "doctor", "clinic"),
+        "result": ("doctor", "clinic"),
+        "schedule": ("doctor", "clinic"),
+    }
+    for name in references.get(kind, ("clinic",)):
         target = drafted.get(_REFERENCES[name][0])
         found = [
             (through, path) for through, source in sources.items() if (path := reference_in(source, name))
         ]
+        if name == "doctor" and doctors and found and "schedule" not in found[0][1].casefold():
+            target = doctors
         if target is None or not found or kind in ("organization", "slot"):
             continue
         through, path = found[0]
@@ -98,9 +126,17 @@ def draft_ids(
         elif name == "doctor" and kind == "result":
             entry["shows"] = _signer_paths(target.matches) or UNKNOWN
             fields |= {f"doctor_{part}": f"medmost.doctor.{part}" for part in _signer_paths(target.matches)}
+        elif name == "doctor" and kind == "schedule":
+            shown = {
+                field.removeprefix("doctor_"): field for field in _DOCTOR_FIELDS if field in target.matches
+            }
+            entry["shows"] = {member: target.matches[field] for member, field in shown.items()} or UNKNOWN
+            fields |= {field: f"medmost.doctor.{member}" for member, field in shown.items()}
         elif name == "doctor":
             entry["shows"] = target.matches.get("doctor_snils", UNKNOWN)
-            fields |= {"doctor_snils": "medmost.doctor"} | ({} if through else {"schedule_id": path})
+            fields["doctor_snils"] = "medmost.doctor"
+            if not through and target is not doctors:
+                fields["schedule_id"] = path
             if not through and "schedule" in path.casefold():
                 entry["match"] = []  # a booking has this ID, and the SNILS would match several schedules
         else:
@@ -117,6 +153,8 @@ def _signer_paths(matches: dict[str, str]) -> dict[str, str]:
     paths = {
         name.removeprefix("doctor_"): path for name, path in matches.items() if name.startswith("doctor_")
     }
+    if _POST_TITLE in matches:
+        paths["post"] = matches[_POST_TITLE]
     if "last_name" in paths and "first_name" not in paths:
         paths["name"] = paths.pop("last_name")
     return paths

@@ -26,6 +26,10 @@ _TIME_FORMATS: Final = {
 }
 
 
+def lists_doctors(endpoint: Endpoint) -> bool:
+    return named(names.DOCTORS, [collection_of(endpoint.path) or ""]) is not None
+
+
 class Resource:
     """A list endpoint, its records and the other endpoints of its collection."""
 
@@ -37,6 +41,8 @@ class Resource:
         saved = [
             each for each in api.endpoints if each.is_saved and kind_named(each.path) == kind_named(self.name)
         ]
+        if len({lists_doctors(each) for each in saved}) > 1:
+            saved = [each for each in saved if lists_doctors(each) == lists_doctors(listing)]
         self.rows = rows + [
             row for each in saved if each is not listing for row in records_in(each.response, self.name)[1]
         ]

@@ -8,11 +8,13 @@ from typing import Final
 
 from medmost.features.rollout.mappings.members import ANY_KEY, plain_name
 
+DOCTORS: Final = "doctors? practitioners? physicians?"
+"""The names of a list of doctors. It stands for the schedules unless the API has both."""
 KINDS: Final = {
     "organization": "(medical)?organi[sz]ations? clinics? lpus? facilit(y|ies) hospitals? "
     "offices? businesses",
     "policy": "patients? polic(y|ies) persons? people insured (patient)?cards? clients? customers?",
-    "schedule": "schedules? timetables? doctors? practitioners? physicians?",
+    "schedule": f"schedules? timetables? {DOCTORS}",
     "slot": "(time)?slots?",
     "visit": "(individual)?appointments? visits? bookings? receptions? encounters?",
     "result": "(lab|laboratory|test)?results? (lab|diagnostic)reports? labs? labtests? "

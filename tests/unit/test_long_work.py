@@ -102,7 +102,8 @@ async def test_export_is_built_on_another_thread(
     monkeypatch.setattr(views, builder, recording(getattr(views, builder)))
     monkeypatch.setattr(service, "_cell", recording(service._cell))
     options = views.ExportRequest(format=file_format)
-    response = await views.file_of(None, SimpleNamespace(run=run), "journal", options, for_api=for_api)
+    ports = SimpleNamespace(run=run, kinds={}, titles={})
+    response = await views.file_of(None, ports, "journal", options, for_api=for_api)
     assert response.content
     assert set(threads) == {"_cell", builder}
     assert threading.current_thread() not in threads.values()

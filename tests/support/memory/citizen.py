@@ -13,6 +13,8 @@ from medmost.features.citizens.citizen.service import CitizenService
 from medmost.features.citizens.citizen.sessions import CitizenSession
 from medmost.features.citizens.links.consent_terms import Terms
 from medmost.features.daily_work.status.collect import status
+from medmost.features.federal.documents.cda.editions import load_editions
+from medmost.features.federal.documents.drafts import DraftBuilder
 from medmost.systems.gosuslugi.login import EsiaAccount
 from medmost.systems.gosuslugi.policy_holders import EsiaPolicyHolder, Policy
 from medmost.systems.settings import FerzlSettings
@@ -76,4 +78,5 @@ def operator_app(env: MemoryEnv, folder: Path) -> Any:
         wakeup=env.engine.wakeup,
         systems=env.systems,
         config=config,
+        drafts=DraftBuilder(env.context, load_editions(folder / "documents")),
     )

@@ -13,6 +13,7 @@ TESTS = ROOT / "tests"
 AREAS = sorted(file.parent for file in SOURCE.glob("features/*/__init__.py"))
 LAUNCHERS = (
     "subprocess",
+    "medmost_demo.demo",
     "services.brokers",
     "support.e2e.guides",
     "support.e2e.prefork",

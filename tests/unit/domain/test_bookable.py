@@ -37,6 +37,11 @@ def test_schedule_decides_by_the_day_of_the_visit(schedule: dict, obstacle: Obst
     assert find_obstacle(terms_of(schedule, is_clinic_closed=True), DAY) is Obstacle.CLINIC_CLOSED
 
 
+def test_closed_periods_are_read_as_they_were_written() -> None:
+    periods = (Period(until="2030-03-04"), Period("2030-03-10", "2030-03-12"), Period("2030-04-01"))
+    assert terms_of({"closed_periods": format_periods(periods)}).closed_periods == periods
+
+
 def test_day_starts_at_midnight_in_moscow() -> None:
     assert (day_at(21 * 3600 - 1), day_at(21 * 3600)) == (date(1970, 1, 1), date(1970, 1, 2))
 

@@ -2,7 +2,7 @@
 #   docker build -f deploy/Dockerfile --target production -t medmost .   for a server
 #   docker build -f deploy/Dockerfile -t medmost .                       with the simulator and the demo
 # Add --build-arg RULES=1 for the rules extra, with which medmost applies the ministry's rules.
-FROM python:3.11-slim-bookworm AS base
+FROM python:3.14-slim-bookworm AS base
 RUN apt-get update && apt-get install --yes --no-install-recommends openssl libengine-gost-openssl \
     && rm -rf /var/lib/apt/lists/*
 RUN useradd --system --create-home --uid 10001 medmost && install -d -o medmost -m 700 /etc/medmost

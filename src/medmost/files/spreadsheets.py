@@ -289,7 +289,11 @@ def _sheets(open_file: Opener) -> list[Sheet]:
             Sheet(
                 info.name,
                 Lines(
-                    partial(lines, book.get_sheet_by_name(info.name), markups.get(info.name, SheetMarkup()))
+                    partial(
+                        lines,
+                        book.get_sheet_by_name(info.name, load_merged_cells=False),
+                        markups.get(info.name, SheetMarkup()),
+                    )
                 ),
                 info.visible != SheetVisibleEnum.Visible,
             )

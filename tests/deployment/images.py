@@ -9,7 +9,8 @@ from pathlib import Path
 from deployment.machine import HERE, Machine, StepFailed, run
 from medmost import __version__
 
-BASE = "docker.io/library/python:3.11-slim-bookworm"
+PYTHONS = ("3.11", "3.14")
+"""The versions of the previous release's base image and of the current one's."""
 CURRENT = f"medmost:{__version__}"
 PREVIOUS = "medmost:previous"
 PLUGIN_DIRECTORIES = "/usr/local/lib/docker/cli-plugins:/usr/libexec/docker/cli-plugins"
@@ -41,12 +42,15 @@ def build_images(cache: Path, work: Path, current: Path, previous: Path) -> list
         buildah("push", "--disable-compression", name, f"docker-archive:{archive}:{name}")
         return archive
 
-    if BASE not in buildah("images", "--format", "{{.Name}}:{{.Tag}}"):
+    for version in PYTHONS:
+        base = f"docker.io/library/python:{version}-slim-bookworm"
+        if base in buildah("images", "--format", "{{.Name}}:{{.Tag}}"):
+            continue
         container = buildah("from", "scratch")
         buildah("add", container, cache / "base", "/")
         buildah("config", "--env=PATH=/usr/local/bin:/usr/sbin:/usr/bin", "--env=LANG=C.UTF-8", container)
-        buildah("run", container, "python3", "-m", "venv", "/usr/local")
-        buildah("commit", "--rm", "--format=docker", container, BASE)
+        buildah("run", container, f"python{version}", "-m", "venv", "/usr/local")
+        buildah("commit", "--rm", "--format=docker", container, base)
     return [
         build("postgres:15", HERE, "postgres.Dockerfile"),
         build(PREVIOUS, previous, "deploy/Dockerfile", "--target=production"),

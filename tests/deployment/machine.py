@@ -6,6 +6,7 @@ import os
 import shutil
 import ssl
 import subprocess
+import sys
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
@@ -53,7 +54,8 @@ def remove(directory: Path) -> None:
 
 def build_trees(cache: Path) -> None:
     """Build the trees, and let them reach the package indexes in the same way as this host."""
-    run("unshare", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc", HERE / "trees.sh", cache)
+    private = ("unshare", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc")
+    run(*private, HERE / "trees.sh", cache, sys.base_prefix)
     pip_settings = f"[global]\ncert = {CA_BUNDLE}\n"
     if index_url := os.environ.get("PIP_INDEX_URL"):
         pip_settings += f"index-url = {index_url}\n"

@@ -18,7 +18,7 @@ from support.documented_commands import shell_blocks
 from support.e2e.guides import read_guide
 
 PASSWORD = "correct horse battery staple\n"
-SITE_PACKAGES = "/usr/local/lib/python3.11/site-packages"
+SITE_PACKAGES = "/usr/local/lib/python3.14/site-packages"
 FREEZE_ON_SIGNAL = "import signal, time; signal.signal(signal.SIGUSR1, lambda *_, t=time: t.sleep(3600))"
 """A signal handler runs on the event loop's thread, so this line blocks the loop like a bug would."""
 

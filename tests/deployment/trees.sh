@@ -1,7 +1,9 @@
 #!/usr/bin/env bash
 # Build two Debian trees in the directory $1, unless it already has them. `base` replaces the Python base
 # image, and `server` is a host with systemd and Docker. Run this script in private mount and PID namespaces.
+# $2 is the directory of a relocatable Python 3.14, such as uv's, because Debian 12 has none.
 set -euo pipefail
+python=$(realpath "$2")
 cd "$1"
 umask 022
 
@@ -17,6 +19,8 @@ if [ ! -d base ]; then
   debootstrap --variant=minbase --include=ca-certificates,netbase,tzdata bookworm partial ${DEBIAN_MIRROR:-}
   printf '#!/bin/sh\nexit 101\n' | install /dev/stdin partial/usr/sbin/policy-rc.d # packages start no services
   add partial python3 python3-venv
+  cp -a "$python" partial/opt/python
+  ln -s /opt/python/bin/python3.14 partial/usr/bin/
   mv partial base
 fi
 if [ ! -d server ]; then

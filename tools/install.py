@@ -101,7 +101,7 @@ def _check_as_service_user(target: Path) -> None:
     groups = os.getgrouplist(SERVICE_USER, user.pw_gid)
     try:
         subprocess.run(command, cwd="/", user=user.pw_uid, group=user.pw_gid, extra_groups=groups, check=True)
-    except (OSError, subprocess.CalledProcessError):
+    except OSError, subprocess.CalledProcessError:
         sys.exit(
             f"The user {SERVICE_USER} cannot run {command[0]}. Give it access to the parent directories and "
             f"to {sys.executable}, which a strict umask may have denied. The installation is unchanged."

@@ -33,7 +33,7 @@ def cpu_seconds(pid: int, *, children: bool = False) -> float:
     try:
         ticks = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[11:15]
         others = Path(f"/proc/{pid}/task/{pid}/children").read_text().split() if children else []
-    except (FileNotFoundError, ProcessLookupError):  # a database connection that has just closed
+    except FileNotFoundError, ProcessLookupError:  # a database connection that has just closed
         return 0.0
     own = sum(map(int, ticks if children else ticks[:2])) / TICKS_PER_SECOND
     return own + sum(cpu_seconds(int(other)) for other in others)

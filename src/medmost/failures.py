@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable, Coroutine, Sequence
 from contextlib import suppress
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final, TypeVar
+from typing import TYPE_CHECKING, Any, Final
 
 from medmost.domain.errors import MedmostError, Transient
 from medmost.translation import gettext as _
@@ -15,8 +15,6 @@ if TYPE_CHECKING:
 
 INTERNAL: Final = "MM-INTERNAL"
 RESTART_SECONDS: Final = 30.0
-Item = TypeVar("Item")
-Result = TypeVar("Result")
 
 
 def report(error: Exception, event: str, code: str, **context: object) -> None:
@@ -66,7 +64,7 @@ def restarting(job: partial[Coroutine[Any, Any, None]], stop: Event) -> Coroutin
     return run()
 
 
-async def in_halves(
+async def in_halves[Item, Result](
     items: Sequence[Item],
     process: Callable[[Sequence[Item]], Awaitable[Result]],
     on_failure: Callable[[Item, Exception], Awaitable[Result]],

@@ -14,7 +14,7 @@ import msgspec
 from medmost import features
 from medmost.app import App
 from medmost.domain.errors import Fatal
-from medmost.operations.base import PREVIEW, Request, ResponseT, WriteOperation, decode
+from medmost.operations.base import PREVIEW, Request, WriteOperation, decode
 from medmost.operations.discovery import modules_of
 from medmost.operations.effects import Effect
 from medmost.operations.progress import Progress, no_progress
@@ -79,7 +79,9 @@ async def effects(app: App, requests: Sequence[WriteOperation[Any]]) -> list[Eff
         return await app.database.read(read)
 
 
-async def run(app: App, request: Request[ResponseT], progress: Progress = no_progress) -> ResponseT:
+async def run[ResponseT](
+    app: App, request: Request[ResponseT], progress: Progress = no_progress
+) -> ResponseT:
     """Run the handler of a request and return its response."""
     handler = _handler_of(type(request))
     reports_progress = "progress" in signature(handler).parameters

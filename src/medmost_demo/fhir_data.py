@@ -82,7 +82,7 @@ class FhirData:
                 count += len(batch)
                 try:
                     await put_all(session, url, batch)
-                except (Fatal, aiohttp.ClientError, orjson.JSONDecodeError):
+                except Fatal, aiohttp.ClientError, orjson.JSONDecodeError:
                     for resource in batch:
                         await self._put(session, url, resource)
         count -= len(self._not_loaded)

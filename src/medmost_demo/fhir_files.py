@@ -159,7 +159,7 @@ def _json_values(path: Path) -> list[Any]:
     for number, line in enumerate(text.split("\n"), 1):
         try:
             values += [json.loads(line)] if line.strip() else []
-        except (ValueError, RecursionError):
+        except ValueError, RecursionError:
             at = number if values else first_error
             raise NotFhirError(_("not JSON (line {at})").format(at=at)) from None
     if not values:

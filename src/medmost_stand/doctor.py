@@ -53,7 +53,7 @@ def sign_gost(file: bytes, snils: str) -> bytes | None:
                 output = subprocess.run(
                     command, cwd=folder, input=file, capture_output=True, check=True
                 ).stdout
-        except (OSError, subprocess.CalledProcessError):
+        except OSError, subprocess.CalledProcessError:
             return None
     return output
 

@@ -252,7 +252,7 @@ def _by_key(snapshot: Snapshot, collection: str) -> tuple[RecordsByKey, set[str]
     for ref, body in snapshot.live(collection).items():
         try:
             key, values = read(collection, body, snapshot.side)
-        except (ValueError, TypeError, KeyError, ArithmeticError):  # the last is for an invalid number
+        except ValueError, TypeError, KeyError, ArithmeticError:  # the last is for an invalid number
             unreadable.add(ref)
         else:
             by_key[key][ref] = values

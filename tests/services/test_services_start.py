@@ -50,7 +50,7 @@ def alive(group: int) -> list[str]:
     for entry in Path("/proc").iterdir():
         try:
             fields = (entry / "stat").read_text().rpartition(")")[2].split() if entry.name.isdigit() else []
-        except (FileNotFoundError, ProcessLookupError):
+        except FileNotFoundError, ProcessLookupError:
             continue
         if fields and fields[0] != "Z" and int(fields[2]) == group:
             pids.append(entry.name)

@@ -208,7 +208,7 @@ class SimLoop(asyncio.BaseEventLoop):
                 try:
                     coroutine.close()  # type: ignore[union-attr]  # coroutines only
                 # A `finally` block awaited or needed its original context.
-                except (RuntimeError, ValueError):
+                except RuntimeError, ValueError:
                     continue
         self._killed_tasks.clear()
 

@@ -20,7 +20,7 @@ from itertools import takewhile
 from pathlib import Path
 from random import Random
 from types import SimpleNamespace
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 import orjson
 import structlog
@@ -84,7 +84,6 @@ from support.unexpected import raise_unexpected_errors
 if TYPE_CHECKING:
     from simulation.runner import Simulation
 
-T = TypeVar("T")
 MASTER = bytes(range(32))
 PATIENT_KEYS = "medmost.people"
 SECRET = "whsec_" + "c2ltdWxhdGlvbg=="
@@ -136,7 +135,7 @@ class SimDatabase(SqliteDatabase):
     async def check(self) -> None:
         """Skip the integrity check, which needs a thread. The simulation never corrupts the file."""
 
-    def _transaction(self, work: Work[T]) -> T:
+    def _transaction[T](self, work: Work[T]) -> T:
         if self.failing_writes:
             self.failing_writes -= 1
             error = sqlite3.OperationalError("database or disk is full")
@@ -144,10 +143,10 @@ class SimDatabase(SqliteDatabase):
             raise error
         return super()._transaction(work)
 
-    def write_sync(self, work: Work[T]) -> T:
+    def write_sync[T](self, work: Work[T]) -> T:
         return self._transaction(work)
 
-    def read_sync(self, work: Work[T]) -> T:
+    def read_sync[T](self, work: Work[T]) -> T:
         return self._run_read(work)
 
     def disconnect(self) -> None:

@@ -98,6 +98,6 @@ def _parse_retry_after(headers: dict[str, str]) -> float:
     try:
         until = parsedate_to_datetime(header)
         sent = parsedate_to_datetime(headers["Date"])
-    except (ValueError, TypeError, KeyError):
+    except ValueError, TypeError, KeyError:
         return 0.0
     return (until - sent).total_seconds() - DATE_RESOLUTION_SECONDS

@@ -29,7 +29,7 @@ def _parse_records(
     for seed in getattr(world, system)[collection]:
         try:
             fields = read(system, collection, seed.body)
-        except (ValueError, TypeError):
+        except ValueError, TypeError:
             unreadable.add(seed.id)
             continue
         key = tuple(fields[name] for name in KEYS[collection])

@@ -101,7 +101,7 @@ def contract_violations(
 
         try:
             fuzzed()
-        except (NoCase, Unsatisfiable):
+        except NoCase, Unsatisfiable:
             continue
         except (Exception, BaseExceptionGroup) as error:
             failures = error.exceptions if isinstance(error, BaseExceptionGroup) else (error,)

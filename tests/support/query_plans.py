@@ -19,7 +19,7 @@ from sqlalchemy import Float, LargeBinary, String
 
 from medmost.store.backends import postgresql_arrays
 from medmost.store.backends.postgresql_sql import PostgresqlTransaction
-from medmost.store.database import Database, T, Work
+from medmost.store.database import Database, Work
 from medmost.store.rows import insert_statement
 from medmost.store.schema.tables import metadata
 from medmost.store.transaction import Rows, SharedTransaction, Transaction
@@ -129,7 +129,7 @@ def record(database: Database) -> dict[str, Sequence[Any]]:
     """Return a dictionary that receives every statement that `database` runs from now on."""
     statements: dict[str, Sequence[Any]] = {}
 
-    def recording(run: Callable[[Work[T]], Any]) -> Callable[[Work[T]], Any]:
+    def recording[T](run: Callable[[Work[T]], Any]) -> Callable[[Work[T]], Any]:
         return lambda work: run(lambda tx: work(_Recording(tx, statements)))
 
     database.read, database.write = recording(database.read), recording(database.write)  # type: ignore[method-assign,assignment]  # a spy

@@ -2,14 +2,12 @@
 
 from __future__ import annotations
 
-from typing import Any, TypeVar, get_origin
+from typing import Any, get_origin
 
 from msgspec import Struct, structs
 
-T = TypeVar("T", bound=Struct)
 
-
-def response(response_type: type[T], **values: Any) -> T:
+def response[T: Struct](response_type: type[T], **values: Any) -> T:
     """Build a response whose other required fields are empty."""
     required = [field for field in structs.fields(response_type) if field.required]
     return response_type(**{field.name: _empty(field.type) for field in required} | values)

@@ -21,7 +21,7 @@ def _stat(pid: int) -> tuple[str, int, int, int] | None:
     """
     try:
         fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
-    except (FileNotFoundError, ProcessLookupError):
+    except FileNotFoundError, ProcessLookupError:
         return None
     return fields[0], int(fields[2]), int(fields[19]), int(fields[1])
 

@@ -112,7 +112,7 @@ class Provider:
             attempt = msgspec.json.decode(
                 self._cipher.decrypt("openid", "attempt", None, encrypted), type=LoginAttempt
             )
-        except (ValueError, MedmostError):
+        except ValueError, MedmostError:
             attempt = None
         if attempt is None or not secrets.compare_digest(attempt.state.encode(), state.encode()):
             raise _expired()

@@ -83,7 +83,7 @@ class Passkeys:
         try:
             state, issued_at = self._parse_challenge(response)
             credential = self._server.register_complete(state, json.loads(response)).credential_data
-        except (ValueError, TypeError, LookupError, AttributeError):
+        except ValueError, TypeError, LookupError, AttributeError:
             return None
         return (
             None if credential is None else Passkey(name=name, credential=bytes(credential), used=issued_at)
@@ -99,7 +99,7 @@ class Passkeys:
             state, issued_at = self._parse_challenge(response)
             by_id = {key.credential_id: key for key in map(_credential, passkeys)}
             signer = self._server.authenticate_complete(state, list(by_id.values()), json.loads(response))
-        except (ValueError, TypeError, LookupError, AttributeError):
+        except ValueError, TypeError, LookupError, AttributeError:
             return None
         used_key = next(key for key in passkeys if key.credential == bytes(signer))
         if issued_at <= used_key.used:

@@ -119,7 +119,7 @@ class _RawConfig:
             table = inner
         try:
             table[str(key[-1])] = _parse_variable(text, unwrap_type(type_))
-        except (msgspec.MsgspecError, TypeError):
+        except msgspec.MsgspecError, TypeError:
             table[str(key[-1])] = text  # wrong type: the type check reports it under the variable's name
 
     def _with_default_overlap(self, config: Config) -> Systems:

@@ -57,7 +57,7 @@ def system_names_in(folder: Path) -> dict[Side, str]:
     """Return the name of the system file that each side uses."""
     try:
         tables = parse_toml(read_limited_text(folder / "systems.toml"))
-    except (OSError, ValueError):
+    except OSError, ValueError:
         tables = {}
     names = {}
     for side in Side:

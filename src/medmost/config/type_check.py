@@ -86,7 +86,7 @@ def _is_valid(value: Any, type_: Any) -> bool:
         return True  # an unresolved reference, which has already been reported with a better message
     try:
         msgspec.convert(value, type_, dec_hook=path_hook, builtin_types=(bytes,))
-    except (msgspec.ValidationError, TypeError):
+    except msgspec.ValidationError, TypeError:
         return False
     return True
 

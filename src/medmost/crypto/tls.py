@@ -9,8 +9,8 @@ from functools import cache
 def client_context(cafile: str | None = None) -> ssl.SSLContext:
     """Create a context that trusts the CAs in `cafile`, or else those of the machine.
 
-    An intermediate CA can be the trust anchor, which is the default only from Python 3.13. That version's
-    strict mode is off, because it rejects private CAs without a key usage extension.
+    An intermediate CA can be the trust anchor. The strict mode is off, because it rejects private CAs
+    without a key usage extension.
     """
     context = ssl.create_default_context(cafile=cafile)
     context.verify_flags = ssl.VERIFY_X509_TRUSTED_FIRST | ssl.VERIFY_X509_PARTIAL_CHAIN

@@ -64,6 +64,6 @@ def parse_time(value: Any) -> float | None:
     """Convert an ISO 8601 time or date to a Unix time. Return None if the value is empty or invalid."""
     try:
         time = datetime.fromisoformat(value)
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         return None
     return (time if time.tzinfo else time.replace(tzinfo=UTC)).timestamp()

@@ -233,7 +233,7 @@ def _is_date_typo(x: str, y: str) -> bool:
     """Return whether two dates differ in one part, or have the day and the month swapped."""
     first = x.split("-")
     second = y.split("-")
-    return sorted(first) == sorted(second) or sum(map(str.__ne__, first, second)) == 1
+    return sorted(first) == sorted(second) or sum(map(str.__ne__, first, second, strict=False)) == 1
 
 
 def shares_snils_with_consenter(consenter: Person, other: Person) -> bool:

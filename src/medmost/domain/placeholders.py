@@ -76,7 +76,7 @@ def _excess(doc: Doc, max_bytes: int) -> tuple[Reason | None, int]:
         encoded = _encode(doc)
     except RecursionError:
         return "too_deep", 0
-    except (TypeError, ValueError, OverflowError):
+    except TypeError, ValueError, OverflowError:
         return "malformed", 0
     size = len(encoded)
     if size > max_bytes:

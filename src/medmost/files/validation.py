@@ -10,7 +10,7 @@ from difflib import get_close_matches
 from enum import EnumType
 from functools import cache
 from types import NoneType, UnionType
-from typing import Annotated, Any, Literal, NamedTuple, TypeVar, Union, get_args, get_origin
+from typing import Annotated, Any, Literal, NamedTuple, Union, get_args, get_origin
 
 import msgspec
 from msgspec.structs import FieldInfo
@@ -20,7 +20,6 @@ from medmost.files.yaml_source import YamlSource
 from medmost.translation import EMPTY, Message, join, verbatim
 from medmost.translation import gettext as _
 
-T = TypeVar("T", bound=msgspec.Struct)
 Path = tuple[str | int, ...]
 """The location of a value, as a sequence of mapping keys and list indexes."""
 _TYPE_NAMES: dict[Any, Message] = {
@@ -139,7 +138,7 @@ def values_of(kind: Any) -> list[str]:
 
 
 # ---------------------------------------------------------------- mapping, system and document files
-def validate_file(source: YamlSource, root: type[T]) -> T:
+def validate_file[T: msgspec.Struct](source: YamlSource, root: type[T]) -> T:
     """Convert a file to the struct `root`. Raise one `Fatal` that lists all validation errors."""
     try:
         return msgspec.convert(source.plain, root)

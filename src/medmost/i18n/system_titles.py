@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Mapping
-from typing import Any, TypeVar
+from typing import Any
 
 from medmost.domain.record import SYSTEM_NAMES, Side
 from medmost.translation import Message
@@ -16,7 +16,6 @@ from medmost.translation import Message
 _DEFAULT_TITLES: dict[str, Message] = dict(SYSTEM_NAMES)
 _RUSSIAN = {Side.GOSUSLUGI: re.compile(r"\bГосуслуг(?:и|ах|ами|ам)?\b"), Side.EMIAS: re.compile(r"\bЕМИАС\b")}
 _ENGLISH = {Side.GOSUSLUGI: re.compile(r"\bGosuslugi\b"), Side.EMIAS: re.compile(r"\bEMIAS\b('(?!\w))?")}
-Text = TypeVar("Text", bound=str | Message)
 
 
 def set_system_titles(titles: Mapping[Side, Message]) -> None:
@@ -47,7 +46,7 @@ def _with_title(text: str, side: Side) -> str:
     return _ENGLISH[side].sub(lambda match: f"{en}'s" if match[0].endswith("'") else en, text)
 
 
-class TitledTexts(Mapping[str, Text]):
+class TitledTexts[Text: str | Message](Mapping[str, Text]):
     """A mapping from key to text that applies `apply_system_titles` on every lookup."""
 
     def __init__(self, texts: Mapping[str, Text]) -> None:

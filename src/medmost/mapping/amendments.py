@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 from hashlib import sha256
-from typing import Any, Literal, TypeVar
+from typing import Any, Literal
 
 import msgspec
 
@@ -17,8 +17,6 @@ from medmost.mapping.formats import LENSES
 from medmost.mapping.language import CodeRule, FieldRule, Forms, KindRule, RowField, Wire
 from medmost.translation import Message
 from medmost.translation import gettext as _
-
-Rule = TypeVar("Rule", bound=RowField)
 
 
 class Amendment(msgspec.Struct, frozen=True, kw_only=True):
@@ -81,13 +79,13 @@ def _apply(rule: KindRule, amendment: Amendment) -> KindRule:
     raise _amendment_error(_("unknown field {field}").format(field=amendment.field))
 
 
-def _apply_to_field(field: Rule, amendment: Amendment) -> Rule:
+def _apply_to_field[Rule: RowField](field: Rule, amendment: Amendment) -> Rule:
     if amendment.what == "code":
         return _with_code(field, amendment)
     return _with_format(field, amendment) if amendment.what == "format" else _with_path(field, amendment)
 
 
-def _with_code(field: Rule, amendment: Amendment) -> Rule:
+def _with_code[Rule: RowField](field: Rule, amendment: Amendment) -> Rule:
     if not field.codes:
         raise _amendment_error(_("the field {field} has no dictionary").format(field=amendment.field))
     current_code = code_of(field, amendment.side, amendment.value)
@@ -115,7 +113,7 @@ def code_of(field: RowField, side: Side, value: str) -> str | None:
     return None
 
 
-def _with_another_value(field: Rule, amendment: Amendment, code: str) -> Rule:
+def _with_another_value[Rule: RowField](field: Rule, amendment: Amendment, code: str) -> Rule:
     writes, *reads = field.codes[code].wire(amendment.side)
     value = _wire_value(field, amendment.side, amendment.value)
     forms: Any = {amendment.side.value: Forms(writes=writes, reads=(*reads, value))}
@@ -123,7 +121,7 @@ def _with_another_value(field: Rule, amendment: Amendment, code: str) -> Rule:
     return msgspec.structs.replace(field, codes=field.codes | {code: changed})
 
 
-def _with_new_code(field: Rule, amendment: Amendment) -> Rule:
+def _with_new_code[Rule: RowField](field: Rule, amendment: Amendment) -> Rule:
     if not amendment.means.strip():
         raise _amendment_error(_('specify what "{amendment}" means').format(amendment=amendment.value))
     wire: Any = {
@@ -164,7 +162,7 @@ def _order_with(field: FieldRule, code: str, before: str | None) -> dict[str, tu
     return order | {code: onward}
 
 
-def _with_path(field: Rule, amendment: Amendment) -> Rule:
+def _with_path[Rule: RowField](field: Rule, amendment: Amendment) -> Rule:
     location = field.location(amendment.side)
     if location is None:
         raise _amendment_error(_("the field {field} is not mapped in this system").format(field=field.name))
@@ -175,7 +173,7 @@ def _with_path(field: Rule, amendment: Amendment) -> Rule:
     return msgspec.structs.replace(field, **changed)
 
 
-def _with_format(field: Rule, amendment: Amendment) -> Rule:
+def _with_format[Rule: RowField](field: Rule, amendment: Amendment) -> Rule:
     location = field.location(amendment.side)
     if location is None or amendment.value not in LENSES:
         raise _amendment_error(_("unknown format {amendment}").format(amendment=amendment.value))

@@ -12,7 +12,6 @@ from __future__ import annotations
 from collections.abc import Container, Mapping
 from difflib import get_close_matches
 from pathlib import Path
-from typing import TypeVar
 
 import msgspec
 
@@ -34,9 +33,6 @@ _TITLES = {"code": "код", "gosuslugi": "госуслуги", "emias": "еми
 _HEADERS = {
     head + kind: name for name, ru in _TITLES.items() for head in (name, ru) for kind in ("", _NUMBER)
 }
-
-
-F = TypeVar("F", bound=RowField)
 
 
 class CrosswalkTable(msgspec.Struct, frozen=True):
@@ -182,7 +178,9 @@ def _filled(
     return msgspec.structs.replace(filled, rows=rows) if rows else filled
 
 
-def _with_table(field: F, source: YamlSource, where: str, tables: Mapping[str, CrosswalkTable]) -> F:
+def _with_table[F: RowField](
+    field: F, source: YamlSource, where: str, tables: Mapping[str, CrosswalkTable]
+) -> F:
     name = field.crosswalk
     if name is None:
         return field

@@ -242,7 +242,7 @@ def _canonical(iso: str, length: int) -> str:
             seconds = iso[16:length] if len(iso) > 16 and iso[16] == ":" else ":00"[: length - 16]
             return f"{iso[:10]}T{iso[11:16]}{seconds or ':00'}+03:00"
         return _to_moscow_time(moment, length)
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         raise BadValue("range", "a time of the calendar") from None
 
 

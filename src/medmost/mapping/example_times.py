@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from contextlib import suppress
-from typing import Any, TypeVar
+from typing import Any
 
 from msgspec.structs import replace
 
@@ -12,8 +12,6 @@ from medmost.mapping.formats import LENSES
 from medmost.mapping.language import KindRule, RowField
 from medmost.mapping.value_errors import BadValue
 
-F = TypeVar("F", bound=RowField)
-
 
 def with_canonical_times(rule: KindRule) -> KindRule:
     """Return the rule with canonical example times, so ``2026-11-23 07:00:00Z`` is a valid example."""
@@ -21,7 +19,7 @@ def with_canonical_times(rule: KindRule) -> KindRule:
     return replace(rule, fields=tuple(fields))
 
 
-def _canonical(field: F) -> F:
+def _canonical[F: RowField](field: F) -> F:
     lenses = [LENSES.get(location.form or "") for side in BOTH if (location := field.location(side))]
     if not any(lens is not None and lens.canon in ("time", "moment") for lens in lenses):
         return field

@@ -61,5 +61,5 @@ def _has_other_offset(text: str) -> bool:
         moment = datetime.fromisoformat(text.strip())
         offset = moment.utcoffset()
         return offset not in (None, timedelta(0)) and offset != moment.astimezone(MOSCOW).utcoffset()
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         return False

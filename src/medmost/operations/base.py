@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from functools import cached_property
-from typing import Annotated, Any, ClassVar, Final, Generic, TypedDict, TypeVar, get_args
+from typing import Annotated, Any, ClassVar, Final, TypedDict, get_args
 
 import msgspec
 
@@ -13,12 +13,6 @@ from medmost.files.output import OutputFile
 from medmost.operations.effects import ASK, Effect, combined
 from medmost.operations.rights import Right
 from medmost.translation import gettext as _
-
-ResponseT = TypeVar("ResponseT")
-
-
-R = TypeVar("R", bound="Request[Any]")
-
 
 Short = Annotated[str, msgspec.Meta(max_length=500)]
 
@@ -34,7 +28,7 @@ PREVIEW: Final = "preview_effect"
 """The argument on the control socket that asks for an operation's effect instead of running it."""
 
 
-def operation(name: str, right: Right) -> Callable[[type[R]], type[R]]:
+def operation[R: Request[Any]](name: str, right: Right) -> Callable[[type[R]], type[R]]:
     """Return a class decorator that declares a request as an operation.
 
     Args:
@@ -50,7 +44,7 @@ def operation(name: str, right: Right) -> Callable[[type[R]], type[R]]:
     return declare
 
 
-def schema_name(name: str) -> Callable[[type[ResponseT]], type[ResponseT]]:
+def schema_name[ResponseT](name: str) -> Callable[[type[ResponseT]], type[ResponseT]]:
     """Return a class decorator that sets the name of a response in the OpenAPI document.
 
     Generated clients use these names, so a renamed class keeps the name that it was released with.
@@ -63,7 +57,7 @@ def schema_name(name: str) -> Callable[[type[ResponseT]], type[ResponseT]]:
     return rename
 
 
-class Request(msgspec.Struct, Generic[ResponseT], forbid_unknown_fields=True):
+class Request[ResponseT](msgspec.Struct, forbid_unknown_fields=True):
     """A request to run one operation. `ResponseT` is the type of its response.
 
     The first line of a request's docstring is used as the summary of its route in the API documentation.
@@ -84,7 +78,7 @@ class Request(msgspec.Struct, Generic[ResponseT], forbid_unknown_fields=True):
         return 0
 
 
-class WriteOperation(Request[ResponseT], kw_only=True, dict=True):
+class WriteOperation[ResponseT](Request[ResponseT], kw_only=True, dict=True):
     """A request that changes state. The entry point that receives the request sets its attributes.
 
     Attributes:
@@ -128,7 +122,7 @@ class WriteOperation(Request[ResponseT], kw_only=True, dict=True):
         self.applied.append(whole)
 
 
-def decode(request: type[R], args: dict[str, Any]) -> R:
+def decode[R: Request[Any]](request: type[R], args: dict[str, Any]) -> R:
     """Build a request from the arguments received on the control socket.
 
     Raises:

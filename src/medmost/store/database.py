@@ -22,14 +22,13 @@ from contextvars import ContextVar
 from enum import Enum, auto
 from functools import cached_property
 from pathlib import Path
-from typing import Protocol, TypeVar
+from typing import Protocol
 
-from medmost.store.grouped_work import BatchWork, GroupedWork, Item
+from medmost.store.grouped_work import BatchWork, GroupedWork
 from medmost.store.recovery_files import Entry, RecoveryFiles
 from medmost.store.transaction import Transaction
 
-T = TypeVar("T")
-Work = Callable[[Transaction], T]
+type Work[T] = Callable[[Transaction], T]
 MAX_PAUSE_SECONDS = 30.0
 
 
@@ -58,7 +57,7 @@ def reading_on(reader: Reader) -> Iterator[None]:
         READER.set(previous)  # a reset token is not valid in the context that finalizes an abandoned task
 
 
-async def timed_read(database: Database, work: Work[T], min_pause_seconds: float) -> tuple[T, float]:
+async def timed_read[T](database: Database, work: Work[T], min_pause_seconds: float) -> tuple[T, float]:
     """Run a read that is repeated in a loop, and return its result and the pause before the next one.
 
     The pause grows with the duration of the read, so that counting a large backlog takes at most 5% of the
@@ -114,18 +113,18 @@ class Database(ABC):
         return self.keys.version if self.keys is not None else 0
 
     @abstractmethod
-    async def write(self, work: Work[T]) -> T:
+    async def write[T](self, work: Work[T]) -> T:
         """Run `work` in a transaction. Commit if it returns, and roll back if it raises an exception.
 
         Raises:
             Unusable: The database does not accept writes or can no longer be trusted.
         """
 
-    async def write_grouped(self, work: Work[T]) -> T:
+    async def write_grouped[T](self, work: Work[T]) -> T:
         """Like `write`, but share the transaction with concurrent callers. `work` may run more than once."""
         return await self._groups.run(work)
 
-    async def write_batched(self, work: BatchWork[Item, T], item: Item) -> T:
+    async def write_batched[Item, T](self, work: BatchWork[Item, T], item: Item) -> T:
         """Like `write_grouped`, but call `work` once for the items of concurrent callers."""
         return await self._groups.run_batched(work, item)
 
@@ -134,14 +133,14 @@ class Database(ABC):
         return GroupedWork(lambda work: self.write(work))  # noqa: PLW0108  # `write` can be replaced later
 
     @abstractmethod
-    async def read(self, work: Work[T]) -> T:
+    async def read[T](self, work: Work[T]) -> T:
         """Run `work` on a consistent snapshot, without waiting for writers.
 
         Raises:
             Unusable: In the same cases as `write`.
         """
 
-    async def read_long(self, work: Work[T]) -> T:
+    async def read_long[T](self, work: Work[T]) -> T:
         """Run a read whose duration grows with the data. It delays neither synchronization nor pages."""
         with reading_on(Reader.LONG):
             return await self.read(work)

@@ -5,14 +5,12 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 from contextvars import copy_context
-from typing import Any, Final, NamedTuple, TypeVar
+from typing import Any, Final, NamedTuple
 
 from medmost.domain.errors import Unusable
 from medmost.store.transaction import Transaction
 
-T = TypeVar("T")
-Item = TypeVar("Item")
-BatchWork = Callable[[Transaction, list[Item]], Sequence[T]]
+type BatchWork[Item, T] = Callable[[Transaction, list[Item]], Sequence[T]]
 """A unit of work that returns one result for each item."""
 MAX_GROUP_SIZE: Final = 16
 """Limits how long other writers wait for a group."""
@@ -43,12 +41,12 @@ class GroupedWork:
         self._waiting: list[_Job] = []
         self._runner: asyncio.Task[None] | None = None
 
-    async def run(self, work: Callable[[Transaction], T]) -> T:
+    async def run[T](self, work: Callable[[Transaction], T]) -> T:
         """Return the result of `work` once it is committed."""
         context = copy_context()
         return await self.run_batched(lambda tx, _: [context.run(work, tx)], None)
 
-    async def run_batched(self, work: BatchWork[Item, T], item: Item) -> T:
+    async def run_batched[Item, T](self, work: BatchWork[Item, T], item: Item) -> T:
         """Return the result for `item`. A group calls `work` once, with the items of all its callers."""
         result: asyncio.Future[T] = asyncio.get_running_loop().create_future()
         self._waiting.append(_Job(work, item, result))

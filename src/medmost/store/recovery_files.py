@@ -11,7 +11,7 @@ import os
 from contextlib import suppress
 from functools import cached_property
 from pathlib import Path
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 import msgspec
 
@@ -24,7 +24,6 @@ from medmost.store.transaction import Transaction
 
 POSITION_BYTES: Final = 160
 """Positions are padded to this length, so that one write replaces the whole file."""
-T = TypeVar("T")
 
 
 class CommitStamp(NamedTuple):
@@ -106,7 +105,7 @@ class RecoveryFiles:
         line = msgspec.json.encode(stamp).ljust(POSITION_BYTES)
         self._write(self._path(f"commit-{stamp.writer}"), line, durable=False)
 
-    def _read_all(self, prefix: str, type_: type[T]) -> list[T]:
+    def _read_all[T](self, prefix: str, type_: type[T]) -> list[T]:
         start = self._path(prefix).name
         found = []
         with suppress(OSError):

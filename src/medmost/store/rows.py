@@ -4,13 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from functools import lru_cache
-from typing import Any, TypeVar
+from typing import Any
 
 import msgspec
 
 from medmost.store.transaction import Deferred, Rows, Transaction
-
-S = TypeVar("S", bound=msgspec.Struct)
 
 
 @lru_cache(128)
@@ -48,7 +46,7 @@ def put(tx: Transaction, table: str, key: str, /, **row: Any) -> None:
     tx.execute(insert_statement(table, tuple(row), key), tuple(row.values()))
 
 
-def defer_rows(
+def defer_rows[S: msgspec.Struct](
     tx: Transaction, struct: type[S], table: str, clauses: str, values: Sequence[Any] = ()
 ) -> Deferred[list[S]]:
     """Submit a query for the columns named by the fields of `struct`, and return its deferred result.
@@ -60,7 +58,7 @@ def defer_rows(
     return lambda: [msgspec.convert(dict(zip(names, row, strict=True)), struct) for row in rows]
 
 
-def select_rows(
+def select_rows[S: msgspec.Struct](
     tx: Transaction, struct: type[S], table: str, clauses: str, values: Sequence[Any] = ()
 ) -> list[S]:
     """Run the same query as `defer_rows` and return the rows immediately."""

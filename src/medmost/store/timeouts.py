@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 import structlog
 
@@ -20,7 +20,6 @@ log = structlog.get_logger()
 RESTART_SECONDS: Final = 2.0
 MIN_BACKOFF_SECONDS: Final = 30.0
 MAX_BACKOFF_SECONDS: Final = JOB_EXPIRY_SECONDS / 3
-T = TypeVar("T")
 
 
 class _Backoff(NamedTuple):
@@ -36,7 +35,7 @@ class TimeoutGuard:
         self._clock = clock
         self._backoffs: dict[str, _Backoff] = {}
 
-    async def attempt(self, job: str, step: Callable[[], Awaitable[T]]) -> T | None:
+    async def attempt[T](self, job: str, step: Callable[[], Awaitable[T]]) -> T | None:
         """Run one step of a periodic job. Return None if it times out or is skipped.
 
         After a timeout, the step is skipped with exponential backoff, because each attempt occupies a

@@ -201,7 +201,7 @@ class ReservesSlots(Protocol):
 
 def batch_size_of(system: object, kind: str, op: str) -> int:
     """Return how many concurrent writes (`create` or `put`) a system or channel now sends in one request."""
-    # This runs for every write, and `isinstance` with a protocol is slow in Python 3.11.
+    # This runs for every write, and `isinstance` with a protocol is slow.
     is_batching = hasattr(system, "max_batched_writes")
     return cast("BatchesWrites", system).max_batched_writes(kind, op) if is_batching else 1
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections import defaultdict, deque
 from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping
 from functools import partial
-from typing import Final, TypeVar
+from typing import Final
 
 import structlog
 
@@ -22,8 +22,6 @@ ATTEMPTS: Final = 3
 MAX_WITNESSES: Final = 3
 TOKEN_REJECTED: Final = "MM-SYS-TOKEN"  # noqa: S105  # an error code
 SKIP_LOG_SECONDS: Final = 600.0
-K = TypeVar("K")
-T = TypeVar("T")
 
 
 def may_concern_one_record(error: MedmostError) -> bool:
@@ -33,7 +31,7 @@ def may_concern_one_record(error: MedmostError) -> bool:
     return error.code == TOKEN_REJECTED or may_depend_on_content(error)
 
 
-async def attempt(request: Callable[[K], Awaitable[T]], key: K) -> T | MedmostError:
+async def attempt[K, T](request: Callable[[K], Awaitable[T]], key: K) -> T | MedmostError:
     """Return a request's result, or its error if one record can have caused it."""
     try:
         return await request(key)
@@ -43,7 +41,7 @@ async def attempt(request: Callable[[K], Awaitable[T]], key: K) -> T | MedmostEr
         return error
 
 
-async def read_each(
+async def read_each[K, T](
     keys: Iterable[K],
     read: Callable[[K], Awaitable[T]],
     is_available: Callable[[Mapping[K, MedmostError]], Awaitable[bool]],
@@ -109,7 +107,7 @@ class RecentReads:
     def other_than(self, collection: str, failed: Collection[str]) -> list[str]:
         return [ref for ref in self._refs[collection] if ref not in failed]
 
-    async def read_each(
+    async def read_each[T](
         self, collection: str, refs: Iterable[str], read: Callable[[str], Awaitable[T]]
     ) -> dict[str, T]:
         """Return the records that can be read, or raise an error if there is no witness."""

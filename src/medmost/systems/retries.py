@@ -8,14 +8,13 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable
-from typing import Final, TypeVar
+from typing import Final
 
 from medmost.domain.errors import MedmostError, Transient
 from medmost.systems.contract import Cursor, Page, System, reading
 from medmost.systems.error_mapping import BadGateway, ServiceUnavailable
 from medmost.systems.http.page_sizes import PageTimeout
 
-T = TypeVar("T")
 LIST_DELAYS: tuple[float, ...] = (0.5, 0.5, 1.0, 2.0, 3.0)
 RECORD_DELAYS: tuple[float, ...] = (0.25, 0.25, 0.5, 1.5)
 """The seconds between attempts without progress. A failing record delays the others, so it gets less time."""
@@ -80,7 +79,7 @@ class Retries:
         return may_help
 
 
-async def with_retries(read: Callable[[], Awaitable[T]]) -> T:
+async def with_retries[T](read: Callable[[], Awaitable[T]]) -> T:
     """Return the result of a read or a search, which is retried after transient errors."""
     retries = Retries(RECORD_DELAYS)
     while True:

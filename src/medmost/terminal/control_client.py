@@ -95,7 +95,7 @@ def send_to_server(
         try:
             with short_socket_path(folder) as socket_path:
                 connection.connect(str(socket_path))
-        except (FileNotFoundError, ConnectionRefusedError):
+        except FileNotFoundError, ConnectionRefusedError:
             return None
         except PermissionError as error:
             raise Fatal("MM-CLI-FILE", reason(folder / SOCKET, error, internal=True)) from error

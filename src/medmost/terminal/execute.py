@@ -20,7 +20,7 @@ from medmost.operations.progress import Progress
 from medmost.terminal.config import load_command_config, print_restart_warning
 from medmost.terminal.output import as_json, err, lang, localized, print_error
 from medmost.terminal.progress import STEP_TITLES, show_progress
-from medmost.terminal.responses import T, typed
+from medmost.terminal.responses import typed
 from medmost.translation import gettext as _
 
 if TYPE_CHECKING:
@@ -83,7 +83,7 @@ def perform(
             print_restart_warning(changed)
 
 
-def fetch(folder: Path | None, request: Request[T]) -> T:
+def fetch[T](folder: Path | None, request: Request[T]) -> T:
     """Execute a read-only operation and return its response."""
     import msgspec
 
@@ -123,7 +123,7 @@ def ask_in_terminal(
         request.seen = effect.digest
 
 
-def run_and_print(
+def run_and_print[T](
     folder: Path | None,
     request: Request[T],
     json: bool,

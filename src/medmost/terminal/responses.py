@@ -3,14 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Any, TypeVar
+from typing import Any
 
 from medmost.terminal.output import as_json
 
-T = TypeVar("T")
 
-
-def typed(response_type: type[T], render: Callable[[T], None]) -> Callable[[Any], None]:
+def typed[T](response_type: type[T], render: Callable[[T], None]) -> Callable[[Any], None]:
     """Return a formatter that converts a JSON result and passes it to `render`.
 
     A service that runs another release may respond with a different schema. The operation has already been

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 from types import MappingProxyType
-from typing import Annotated, Any, Final, TypeVar
+from typing import Annotated, Any, Final
 
 from litestar.di import NamedDependency
 from litestar.params import PathParameter, QueryParameter, SkipValidation
@@ -49,16 +49,13 @@ OPEN: dict[str, Any] = {"right": Right.OPEN}
 Ports = NamedDependency[SkipValidation[ConsolePorts]]
 
 
-Row = TypeVar("Row")
-
-
 EMPTY_MAPPING: Final[Mapping[str, str]] = MappingProxyType({})
 
 
 PAGE_SIZE: Final = 50
 
 
-def paginate(
+def paginate[Row](
     rows: Sequence[Row], cursor_of: Callable[[Row], str], after: str, size: int = PAGE_SIZE
 ) -> tuple[Sequence[Row], str]:
     """Return the page of rows that follows the cursor `after`, and the cursor for the next page.

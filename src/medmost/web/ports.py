@@ -6,12 +6,12 @@ import inspect
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Protocol, TypeVar
+from typing import TYPE_CHECKING, Any, Protocol
 
 from medmost.domain.kinds import Kind
 from medmost.domain.record import Side
 from medmost.i18n.names import Titles
-from medmost.operations.base import Attention, Request, ResponseT, WriteOperation
+from medmost.operations.base import Attention, Request, WriteOperation
 from medmost.operations.conditions import Conditions
 from medmost.operations.effects import Effect
 from medmost.operations.results import Coverage
@@ -25,11 +25,9 @@ if TYPE_CHECKING:
     from medmost.operations.results import DisconnectedClinics
 from medmost.features.daily_work.status.schemas import Status
 
-T = TypeVar("T")
-
 
 class OperationRunner(Protocol):
-    async def __call__(self, request: Request[ResponseT]) -> ResponseT: ...
+    async def __call__[ResponseT](self, request: Request[ResponseT]) -> ResponseT: ...
 
 
 SoapHandler = Callable[[IncomingCall], Awaitable[SoapResponse]]
@@ -100,6 +98,6 @@ class ConsolePorts:
         return (await self.effects([request]))[0]
 
 
-async def maybe_await(result: T | Awaitable[T]) -> T:
+async def maybe_await[T](result: T | Awaitable[T]) -> T:
     """Return the result of a port that may be sync or async, awaiting it if necessary."""
     return await result if inspect.isawaitable(result) else result

@@ -6,6 +6,7 @@ that may view them, and record keys are masked for all users.
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import Any, Final
 
 import msgspec
@@ -94,7 +95,14 @@ def response_specs(schema: Any, code: int = 200, description: str = "Done") -> d
     return {code: ResponseSpec(schema, description=description, generate_examples=False)} | PROBLEMS
 
 
-def route_options(request: type[Request[Any]], tag: str, summary: str = "", **opt: Any) -> dict[str, Any]:
+def route_options(
+    request: type[Request[Any]],
+    tag: str,
+    summary: str = "",
+    *,
+    responses: Mapping[int, ResponseSpec] = PROBLEMS,
+    **opt: Any,
+) -> dict[str, Any]:
     """Return the route options derived from an operation: its permission, summary and error responses.
 
     The response schema comes from the handler's return type.
@@ -104,6 +112,6 @@ def route_options(request: type[Request[Any]], tag: str, summary: str = "", **op
         "opt": {"right": request.right, **opt},
         "tags": [tag],
         "summary": summary,
-        "responses": PROBLEMS,
+        "responses": responses,
         "response_description": "Done",
     }

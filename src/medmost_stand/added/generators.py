@@ -58,7 +58,7 @@ def _serial(value: Any) -> Generator:
     try:
         if not isinstance(value, str) or value.format(1) == value.format(2):
             raise ValueError(value)
-    except (ValueError, IndexError, KeyError):
+    except ValueError, IndexError, KeyError:
         raise ValueError("serial: нужна строка с местом для номера, например «77Р-{:07d}»") from None
     return lambda inputs: value.format(inputs.number)
 

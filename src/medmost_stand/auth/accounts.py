@@ -43,7 +43,7 @@ def basic(request: web.Request, find: Callable[[str], SimulatorAccount | None], 
     """
     try:
         credentials = BasicAuth.decode(request.headers.get("Authorization", ""), "utf-8")
-    except (ValueError, binascii.Error):
+    except ValueError, binascii.Error:
         raise _authentication_error("нужен заголовок Authorization: Basic с логином и паролем") from None
     account = find(credentials.login)
     if account is None or not hmac.compare_digest(account.password.encode(), credentials.password.encode()):

@@ -108,7 +108,7 @@ def gost_pair() -> tuple[str, str] | None:
         try:
             for command in ([*key, "-out", "key.pem"], certificate):
                 subprocess.run(command, cwd=directory, check=True, capture_output=True, timeout=30)
-        except (OSError, subprocess.SubprocessError):
+        except OSError, subprocess.SubprocessError:
             return None
         return (Path(directory) / "key.pem").read_text(), (Path(directory) / "cert.pem").read_text()
 

@@ -51,7 +51,7 @@ def openssl_now(*command: str, **files: bytes) -> bytes | None:
                 check=False,
                 timeout=_TIMEOUT_SECONDS,
             )
-        except (OSError, subprocess.TimeoutExpired):
+        except OSError, subprocess.TimeoutExpired:
             return None
         return result.stdout if result.returncode == 0 else None
 

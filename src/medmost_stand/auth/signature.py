@@ -60,7 +60,7 @@ def kind_of(certificate: str) -> Kind:
     parsed = x509.load_pem_x509_certificate(certificate.encode())
     try:
         key = parsed.public_key()
-    except (UnsupportedAlgorithm, ValueError):
+    except UnsupportedAlgorithm, ValueError:
         return "gost"
     if isinstance(key, ec.EllipticCurvePublicKey):
         return "ecdsa"
@@ -78,7 +78,7 @@ async def signed_by(signature: bytes, content: bytes, certificate: str) -> bool:
         return await _signed_by_gost(signature, content, certificate)
     try:
         return _signed_by_ecdsa_or_rsa(signature, content, certificate)
-    except (InvalidSignature, ValueError, TypeError, KeyError):
+    except InvalidSignature, ValueError, TypeError, KeyError:
         return False
 
 

@@ -148,7 +148,7 @@ class Tokens:
                 header["alg"], f"{head}.{payload}".encode(), decoded(signature)
             ):
                 return _claims(body)
-        except (ValueError, KeyError, TypeError):
+        except ValueError, KeyError, TypeError:
             pass  # a malformed token is rejected like one with an invalid signature
         raise RequestRejected(
             RejectionReason.TOKEN_INVALID, "Маркер доступа выдан не этой системой или повреждён"

@@ -144,7 +144,7 @@ def _check_fields(form: Form, body: Body) -> None:
             continue
         try:
             field.format.normalize(value)
-        except (ValueError, OverflowError):
+        except ValueError, OverflowError:
             raise RequestRejected(
                 RejectionReason.INVALID_FIELD,
                 f"Поле «{field.path}»: нужно {field.format.expected}",

@@ -79,7 +79,7 @@ async def _credentials(request: web.Request) -> dict[str, str]:
     if header.lower().startswith("basic "):
         try:
             basic = BasicAuth.decode(header, "utf-8")
-        except (ValueError, binascii.Error):
+        except ValueError, binascii.Error:
             raise RequestRejected(
                 RejectionReason.BAD_REQUEST, "Заголовок Authorization: Basic не разбирается"
             ) from None

@@ -156,6 +156,6 @@ class Points:
 def _point_from_row(row: dict[str, Any]) -> Point:
     secret = None if row["secret"] is None else Secret(**row["secret"])
     keys = tuple(Secret(**key) for key in row["keys"])
-    return Point(
-        **row | {"organization": Organization(**row["organization"]), "secret": secret, "keys": keys}
-    )
+    organization = Organization(**row["organization"])
+    fields: dict[str, Any] = row | {"organization": organization, "secret": secret, "keys": keys}
+    return Point(**fields)

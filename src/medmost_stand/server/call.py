@@ -52,7 +52,7 @@ class Call:
         """Parse the body as a form, or raise `RequestRejected` (BAD_REQUEST)."""
         try:
             return await self.request.post()
-        except (ValueError, LookupError, HttpProcessingError, web.HTTPException):
+        except ValueError, LookupError, HttpProcessingError, web.HTTPException:
             raise RequestRejected(
                 RejectionReason.BAD_REQUEST, "Тело запроса не разбирается как форма"
             ) from None

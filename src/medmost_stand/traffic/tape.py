@@ -113,7 +113,7 @@ def _lifetime(token: str) -> int | None:
     try:
         claims = orjson.loads(base64.urlsafe_b64decode(token.split(".")[1] + "=="))
         return int(claims["exp"] - claims.get("iat", claims["exp"] - 3600))
-    except (IndexError, ValueError, KeyError, TypeError):
+    except IndexError, ValueError, KeyError, TypeError:
         return None
 
 
@@ -139,8 +139,9 @@ def _exchanges(path: Path, rows: Iterable[bytes]) -> Iterable[Exchange]:
     for number, raw in enumerate(rows, 2):
         row = _row(path, number, raw)
         try:
-            yield Exchange(**row | {"query": [(name, value) for name, value in row["query"]]})
-        except (TypeError, KeyError, ValueError):
+            row["query"] = [(name, value) for name, value in row["query"]]
+            yield Exchange(**row)
+        except TypeError, KeyError, ValueError:
             raise TapeError(f"{path.name}:{number}: строка не похожа на обмен") from None
 
 

@@ -206,7 +206,7 @@ class WebhookOutbox:
                 subscription.url, data=message.body, headers=headers, allow_redirects=False
             ) as response:
                 return response.status
-        except (aiohttp.ClientError, TimeoutError, OSError):
+        except aiohttp.ClientError, TimeoutError, OSError:
             return None
 
     def _pause(self, subscription_id: str) -> None:

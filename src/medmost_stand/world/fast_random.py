@@ -3,17 +3,15 @@
 from __future__ import annotations
 
 from random import Random
-from typing import Protocol, TypeVar
-
-T_co = TypeVar("T_co", covariant=True)
+from typing import Protocol
 
 
-class Indexable(Protocol[T_co]):
+class Indexable[T](Protocol):
     """A sequence that `FastRandom.choice` can choose from."""
 
     def __len__(self) -> int: ...
 
-    def __getitem__(self, index: int, /) -> T_co: ...
+    def __getitem__(self, index: int, /) -> T: ...
 
 
 class FastRandom(Random):
@@ -38,5 +36,5 @@ class FastRandom(Random):
     def randint(self, a: int, b: int) -> int:
         return a + self.below(b - a + 1)
 
-    def choice(self, seq: Indexable[T_co]) -> T_co:
+    def choice[T](self, seq: Indexable[T]) -> T:
         return seq[self.below(len(seq))]

@@ -152,7 +152,7 @@ def _same_key(system: str, collection: str, records: dict[str, Body]) -> Iterabl
             continue
         try:
             parsed = read(system, collection, body)
-        except (ValueError, TypeError):
+        except ValueError, TypeError:
             continue
         if collection != "visits" or parsed["status"] not in ENDED:
             by_key[tuple(parsed[name] for name in KEYS[collection])].add(ref)

@@ -68,7 +68,7 @@ def _by_key(
             continue
         try:
             fields = read(system, collection, body)
-        except (ValueError, TypeError):
+        except ValueError, TypeError:
             diff.unreadable[system].add(ref)
             continue
         if system == "emias" and _is_canceled_result(collection, fields):  # its copy must have no values

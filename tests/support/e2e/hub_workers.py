@@ -156,7 +156,7 @@ async def call(
             hung_up = True
         response = (await read_task).partition(b"\r\n\r\n")[2]
         envelope = etree.fromstring(response)
-    except (OSError, etree.XMLSyntaxError):
+    except OSError, etree.XMLSyntaxError:
         if hung_up:
             return None
         raise NoResponse from None

@@ -25,7 +25,7 @@ from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
 from tempfile import TemporaryFile
-from typing import Any, TypeVar
+from typing import Any
 
 import aiohttp
 import orjson
@@ -52,10 +52,9 @@ START_SECONDS = 60.0
 POLL_SECONDS = 0.05
 MAX_POLL_SECONDS = 0.3
 Body = dict[str, Any]
-Found = TypeVar("Found")
 
 
-async def until(
+async def until[Found](
     check: Callable[[], Awaitable[Found | None]], description: str, within: float = 60.0
 ) -> Found:
     """Poll `check` and return its first true result, or raise an AssertionError on timeout."""
@@ -172,7 +171,7 @@ async def wait_until_ready(url: str, process: Process, within: float = START_SEC
         try:
             async with session.get(url) as response:
                 return response.status == 200
-        except (aiohttp.ClientError, ConnectionError):
+        except aiohttp.ClientError, ConnectionError:
             return False
 
     async with aiohttp.ClientSession(timeout=aiohttp.ClientTimeout(total=5)) as session:

@@ -10,16 +10,14 @@ from concurrent.futures import Executor
 from contextlib import closing
 from functools import cache
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 from medmost.store.backends.sqlite import WRITER_CACHE, SqliteDatabase
 from medmost.store.database import Work
 from medmost.store.schema import upgrade
 
-T = TypeVar("T")
 
-
-class _Completed(asyncio.Future[T]):
+class _Completed[T](asyncio.Future[T]):
     """A completed future that still lets other tasks run when it is awaited."""
 
     def __await__(self) -> Generator[None, None, T]:
@@ -34,7 +32,7 @@ class InlineExecutor(Executor):
     the loop through its socket.
     """
 
-    def submit(self, fn: Callable[..., T], /, *args: Any, **kwargs: Any) -> Any:
+    def submit[T](self, fn: Callable[..., T], /, *args: Any, **kwargs: Any) -> Any:
         done: _Completed[T] = _Completed()
         try:
             done.set_result(fn(*args, **kwargs))
@@ -68,7 +66,7 @@ class InlineDatabase(SqliteDatabase):
         self._writer = self._reader = self._connect(WRITER_CACHE)
         self._writer.execute("PRAGMA synchronous = off")
 
-    def _run_read(self, work: Work[T]) -> T:
+    def _run_read[T](self, work: Work[T]) -> T:
         connection = self._open_connection(self._reader)
         changes = connection.total_changes
         result = super()._run_read(work)

@@ -9,7 +9,7 @@ from collections.abc import AsyncIterator, Coroutine
 from contextlib import asynccontextmanager
 from datetime import UTC, datetime
 from pathlib import Path
-from typing import Any, TypeVar, cast
+from typing import Any, cast
 
 import orjson
 
@@ -27,12 +27,11 @@ from support.memory.app import MemoryEnv, memory_env
 from support.memory.patients import register_patients
 from support.memory.systems import MemorySystem
 
-T = TypeVar("T")
 RESPONSE_SECONDS = 0.1
 DEADLINE_SECONDS = 20.0
 
 
-def simulated(scenario: Coroutine[Any, Any, T]) -> T:
+def simulated[T](scenario: Coroutine[Any, Any, T]) -> T:
     """Run a coroutine on a loop whose clock advances whenever all tasks are waiting."""
     loop = SimLoop(random.Random(0), shuffles=False)
     try:

@@ -32,7 +32,7 @@ class PausePoint:
     arrive: Callable[[], None] | None = None
     at: float = 0.0
 
-    def __await__(self) -> Generator[PausePoint, None, None]:
+    def __await__(self) -> Generator[PausePoint]:
         yield self
 
 
@@ -216,6 +216,6 @@ def run_to_completion(call: Coroutine[Any, Any, Any]) -> None:
     """Run a call of a plain in-memory system, which never suspends. Rejections are ignored."""
     try:
         call.send(None)
-    except (StopIteration, MedmostError):
+    except StopIteration, MedmostError:
         return
     raise RuntimeError("an in-memory call was suspended unexpectedly")

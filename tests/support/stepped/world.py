@@ -30,7 +30,7 @@ from medmost.mapping import load_mappings
 from medmost.queue.embedded import Wakeup
 from medmost.store.backends.sqlite import SqliteDatabase
 from medmost.store.controls import stages
-from medmost.store.database import T, Work
+from medmost.store.database import Work
 from medmost.store.records import links
 from medmost.sync.inbound.ingest import ingest_mapped
 from medmost.sync.inbound.poll import Poller
@@ -69,16 +69,16 @@ class BlockingDatabase(SqliteDatabase):
         self._writer = self._reader = self._failed = None
         self._writer = self._reader = open_connection(path)
 
-    async def write(self, work: Work[T]) -> T:
+    async def write[T](self, work: Work[T]) -> T:
         return self._transaction(work)
 
-    async def read(self, work: Work[T]) -> T:
+    async def read[T](self, work: Work[T]) -> T:
         return self._run_read(work)
 
-    def write_sync(self, work: Work[T]) -> T:
+    def write_sync[T](self, work: Work[T]) -> T:
         return self._transaction(work)
 
-    def read_sync(self, work: Work[T]) -> T:
+    def read_sync[T](self, work: Work[T]) -> T:
         return self._run_read(work)
 
     def close_sync(self) -> None:

@@ -21,7 +21,7 @@ def result(read: Any, raw: Any) -> Any:
     """Return the parsed value and its type, or "unfit" if the value is invalid."""
     try:
         value = read(raw)
-    except (ValueError, TypeError):
+    except ValueError, TypeError:
         return "unfit"
     return value, type(value)
 

@@ -17,7 +17,7 @@ def start_of_day(text: str, later: int = 0) -> float | None:
     try:
         day = date.fromisoformat(text) + timedelta(days=later)
         return datetime(day.year, day.month, day.day, tzinfo=MOSCOW).timestamp()
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         return None
 
 

@@ -21,7 +21,7 @@ from medmost.files.access import inherit_owner, make_directory
 from medmost.store import rollback
 from medmost.store.backends.sqlite_backup import back_up
 from medmost.store.backends.sqlite_errors import damaged, is_io_error, translate_file_error
-from medmost.store.database import READER, Database, Reader, T, Work, close_on_threads
+from medmost.store.database import READER, Database, Reader, Work, close_on_threads
 from medmost.store.schema import upgrade
 
 WRITER_CACHE = 24_576
@@ -114,7 +114,7 @@ class SqliteDatabase(Database):
         if connection.execute("PRAGMA journal_mode").fetchone()[0] != "wal":
             raise damaged(self.path)  # SQLite silently retains the previous mode after a disk error
 
-    async def write(self, work: Work[T]) -> T:
+    async def write[T](self, work: Work[T]) -> T:
         """Run `work` in a transaction. Commit if it returns, and roll back if it raises an exception.
 
         Raises:
@@ -128,7 +128,7 @@ class SqliteDatabase(Database):
 
         return await asyncio.get_running_loop().run_in_executor(self._writer_thread, run)
 
-    def _transaction(self, work: Work[T]) -> T:
+    def _transaction[T](self, work: Work[T]) -> T:
         connection = self._open_connection(self._writer)
         if self._failed is not None:
             raise self._failed
@@ -153,7 +153,7 @@ class SqliteDatabase(Database):
             files.save_position(position)
         return result
 
-    async def read(self, work: Work[T]) -> T:
+    async def read[T](self, work: Work[T]) -> T:
         """Run `work` on a consistent snapshot without waiting for the writer. Errors are as for `write`."""
         reader = READER.get()
         thread = self._other_threads.get(reader)
@@ -162,7 +162,7 @@ class SqliteDatabase(Database):
             thread or self._reader_thread, copy_context().run, partial(self._translate_errors, run, work)
         )
 
-    def _translate_errors(self, run: Callable[..., T], *args: Work[T]) -> T:
+    def _translate_errors[T](self, run: Callable[..., T], *args: Work[T]) -> T:
         """Call `run` and translate file errors to Unusable. Other errors are bugs and propagate unchanged."""
         try:
             return run(*args)
@@ -172,10 +172,10 @@ class SqliteDatabase(Database):
                 raise
             raise file_error from error
 
-    def _run_read(self, work: Work[T]) -> T:
+    def _run_read[T](self, work: Work[T]) -> T:
         return self._read_snapshot(self._open_connection(self._reader), work)
 
-    def _run_other_read(self, reader: Reader, work: Work[T]) -> T:
+    def _run_other_read[T](self, reader: Reader, work: Work[T]) -> T:
         self._open_connection(self._writer)  # a database that is not open must not be created
         if reader not in self._other_readers:
             self._other_readers[reader] = self._connect_reader()
@@ -189,7 +189,7 @@ class SqliteDatabase(Database):
         if (connection := self._other_readers.pop(reader, None)) is not None:
             connection.close()
 
-    def _read_snapshot(self, connection: sqlite3.Connection, work: Work[T]) -> T:
+    def _read_snapshot[T](self, connection: sqlite3.Connection, work: Work[T]) -> T:
         while True:
             connection.execute("BEGIN")
             keys = None

@@ -383,6 +383,5 @@ def _decrypt_row(row: Sequence[Any], cipher: Cipher) -> StoredDocument:
     patient = columns.pop("patient_index")
     body = columns.pop("body")
     contents = _unpack(zlib.decompress(cipher.decrypt(TABLE, columns["id"], patient, body)))
-    return StoredDocument(
-        **columns | {"state": DocumentState(columns["state"])}, patient=patient, contents=contents
-    )
+    columns["state"] = DocumentState(columns["state"])
+    return StoredDocument(**columns, patient=patient, contents=contents)

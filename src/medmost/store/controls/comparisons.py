@@ -95,9 +95,8 @@ _UPDATE: Final = f"UPDATE comparison SET {', '.join(f'{name} = ?' for name in _F
 def _from_row(row: Sequence[Any]) -> EntryComparison:
     columns = dict(zip(_FIELD_NAMES, row, strict=True))
     columns |= {"fields": tuple(columns["fields"].split()), "differing": tuple(columns["differing"].split())}
-    return EntryComparison(
-        **columns | {"source": Side(columns["source"]), "answered": bool(columns["answered"])}
-    )
+    columns |= {"source": Side(columns["source"]), "answered": bool(columns["answered"])}
+    return EntryComparison(**columns)
 
 
 # ---------------------------------------------------------------- writing

@@ -5,17 +5,16 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Awaitable, Callable, Collection
 from contextlib import suppress
-from typing import Final, Generic, Self, TypeVar
+from typing import Final, Self
 
 from medmost.sync.inbound.poll import ProgressCallback
 
 HEAD_START_PAGES: Final = 5
 HEAD_START_SECONDS: Final = 5.0
 """The next list starts when the previous one has ended, read this many pages or run for this long."""
-T = TypeVar("T")
 
 
-class ListReaders(Generic[T]):
+class ListReaders[T]:
     """The running polling cycles of one system, by kind. Leaving the context cancels them.
 
     Short lists are read one after another, so parents are usually stored before their children. A longer list

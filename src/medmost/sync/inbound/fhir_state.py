@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from functools import partial
-from typing import Generic, Protocol, TypeVar
+from typing import Protocol
 
 from medmost.crypto.cipher import Cipher
 from medmost.domain.reasons import Reason, reasons_of
@@ -27,20 +27,17 @@ class Dictionary(Protocol):
     def sample(self) -> bool: ...
 
 
-DictionaryT_co = TypeVar("DictionaryT_co", bound=Dictionary, covariant=True)
-
-
-class Dictionaries(Protocol[DictionaryT_co]):
+class Dictionaries[D: Dictionary](Protocol):
     """The loaded official dictionaries, which the feature `documents` provides."""
 
-    def get_many(self, tx: Transaction, oids: Iterable[str]) -> Mapping[str, DictionaryT_co]: ...
+    def get_many(self, tx: Transaction, oids: Iterable[str]) -> Mapping[str, D]: ...
 
 
-class FhirState(Generic[DictionaryT_co]):
+class FhirState[D: Dictionary]:
     """A `systems.fhir.reader.LocalState`. `samples` allows the simulator's sample dictionaries."""
 
     def __init__(
-        self, database: Database, context: Context, cache: Dictionaries[DictionaryT_co], *, samples: bool
+        self, database: Database, context: Context, cache: Dictionaries[D], *, samples: bool
     ) -> None:
         self._database = database
         self._context = context
@@ -51,7 +48,7 @@ class FhirState(Generic[DictionaryT_co]):
     def defects(self) -> DefectVocabulary:
         return self._context.defects
 
-    async def dictionaries(self, oids: Collection[str]) -> dict[str, DictionaryT_co]:
+    async def dictionaries(self, oids: Collection[str]) -> dict[str, D]:
         loaded = await self._database.read(lambda tx: self._cache.get_many(tx, oids))
         return {
             oid: dictionary for oid, dictionary in loaded.items() if self._samples or not dictionary.sample

@@ -12,7 +12,7 @@ import contextlib
 import math
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from functools import partial
-from typing import Any, Generic, Literal, NamedTuple, TypeVar
+from typing import Any, Literal, NamedTuple
 
 import msgspec
 import orjson
@@ -283,12 +283,10 @@ def _load_known(tx: Transaction, side: str, webhooks: Sequence[_WebhookEvent]) -
     ]
 
 
-Call = TypeVar("Call")
-Result = TypeVar("Result")
 MAX_BATCH_SIZE = 100
 
 
-class Batcher(Generic[Call, Result]):
+class Batcher[Call, Result]:
     """A batcher of concurrent calls. Calls that arrive while a batch is running form the next batch.
 
     `process_batch` returns one result for each call, in the same order. If it raises an exception, every

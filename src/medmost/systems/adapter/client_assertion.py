@@ -29,7 +29,7 @@ def assertion_form(
             key = key_type.import_key(orjson.loads(private_key) if is_jwk else private_key)
             header = {"alg": algorithm, "typ": "JWT", "kid": key_id or key.kid or key.thumbprint()}
             token = jwt.encode(header, {**claims, "exp": expires}, key, algorithms=[algorithm])
-        except (JoseError, ValueError, TypeError, KeyError):
+        except JoseError, ValueError, TypeError, KeyError:
             continue
         return {"client_assertion_type": ASSERTION_TYPE, "client_assertion": token}
     raise Fatal(

@@ -5,12 +5,11 @@ from __future__ import annotations
 import asyncio
 import math
 from collections.abc import Awaitable, Callable
-from typing import Final, Self, TypeVar
+from typing import Final, Self
 
 from medmost.systems.http.pacing import Caller, calling_as, current_caller
 from medmost.systems.settings import SystemSettings
 
-T = TypeVar("T")
 FIRST_PAGE_READS: Final = 16
 """The number of reads for the first page of a full list that do not wait for history's turns."""
 
@@ -55,7 +54,7 @@ class PacedReads:
     def __exit__(self, *_: object) -> None:
         self._is_closed = True
 
-    async def run(self, read: Callable[[], Awaitable[T]]) -> T:
+    async def run[T](self, read: Callable[[], Awaitable[T]]) -> T:
         """Return the result of `read`, which must set its deadline when it is called."""
         async with self._slots:
             while self._waiting_count:

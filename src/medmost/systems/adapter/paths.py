@@ -42,7 +42,8 @@ def _joined(keys: Keys) -> Iterator[Keys]:
         yield (first, *rest)
         if isinstance(first, str):
             second: Any = rest[0]
-            name = f"{first}.{second}" if isinstance(second, str) else (f"{first}.{second[0]}", *second[1:])
+            is_name = isinstance(second, str)
+            name: Any = f"{first}.{second}" if is_name else (f"{first}.{second[0]}", *second[1:])
             yield (name, *rest[1:])
 
 

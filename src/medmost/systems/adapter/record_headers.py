@@ -72,7 +72,7 @@ class RecordHeaderReader:
             rows = page.pop(self._items)
             records = rows if self._record is None else self._records(rows, self._record)
             return page, records, [*map(self._head, records)], len(rows) - len(records)
-        except (msgspec.MsgspecError, KeyError, RecursionError, UnicodeError):
+        except msgspec.MsgspecError, KeyError, RecursionError, UnicodeError:
             return None
 
     def _records(self, entries: list[dict[str, msgspec.Raw]], record: str) -> list[msgspec.Raw]:

@@ -341,7 +341,7 @@ class DeclarativeSystem:
         with after_write(self.side):
             try:
                 return await self._write(retry, until)
-            except (Refused, Stale):
+            except Refused, Stale:
                 return written
 
     def _check_writable(self, kind: str, *, delete: bool = False) -> None:

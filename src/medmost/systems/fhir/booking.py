@@ -115,7 +115,7 @@ class Bookings:
         try:
             response = await self._in_transaction(change, owner, until)
             return response or await self._in_steps(change, owner, send, until)
-        except (Refused, Stale):
+        except Refused, Stale:
             if change.reserves:
                 await self._release(_without_slots_of(change.resource, change.stored), owner, until)
             raise

@@ -41,7 +41,7 @@ class PageGroup:
         return len(reports) >= JOINED_REPORTS or values >= JOINED_VALUES
 
 
-async def joined(batches: AsyncIterator[ScanBatch], clock: Clock) -> AsyncGenerator[PageGroup, None]:
+async def joined(batches: AsyncIterator[ScanBatch], clock: Clock) -> AsyncGenerator[PageGroup]:
     """Yield groups of pages, and list the next group while the caller works on one.
 
     The first two groups are single pages. The caller's time for a group limits the later ones.

@@ -84,7 +84,7 @@ class TokenValidator:
     async def _has_valid_signature(self, algorithm: str, payload: bytes, encoded_signature: str) -> bool:
         try:
             signature = base64.urlsafe_b64decode(encoded_signature + "=" * (-len(encoded_signature) % 4))
-        except (binascii.Error, ValueError):
+        except binascii.Error, ValueError:
             return False
         for refresh in (False, True):
             for certificate in await self._certificates.trusted(refresh=refresh):
@@ -101,7 +101,7 @@ def decode_jwt_part(token: str, index: int) -> dict[str, Any] | None:
     text = parts[index]
     try:
         decoded = orjson.loads(base64.urlsafe_b64decode(text + "=" * (-len(text) % 4)))
-    except (binascii.Error, ValueError):
+    except binascii.Error, ValueError:
         return None
     return decoded if isinstance(decoded, dict) else None
 

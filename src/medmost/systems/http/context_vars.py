@@ -5,13 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from contextvars import ContextVar
-from typing import TypeVar
-
-T = TypeVar("T")
 
 
 @contextmanager
-def set_temporarily(variable: ContextVar[T], value: T) -> Iterator[None]:
+def set_temporarily[T](variable: ContextVar[T], value: T) -> Iterator[None]:
     """Set a context variable for the duration of the block."""
     token = variable.set(value)
     try:

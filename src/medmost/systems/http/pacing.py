@@ -8,14 +8,13 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from contextlib import AbstractContextManager, AsyncExitStack, contextmanager
 from contextvars import ContextVar
 from dataclasses import dataclass, field
-from typing import Protocol, TypeVar
+from typing import Protocol
 
 from medmost.domain.errors import MedmostError
 from medmost.domain.traffic.rate_limits import SharedWindow
 from medmost.systems.clock import Clock
 from medmost.systems.http.context_vars import set_temporarily
 
-T = TypeVar("T")
 MAX_QUEUED_FIRST_CALLS = 4
 """The number of new requests that may be ahead of a batch, or of a request that has already made a call."""
 
@@ -142,7 +141,7 @@ def calling_as(caller: Caller) -> AbstractContextManager[None]:
     return set_temporarily(_CALLER, caller)
 
 
-async def as_history(pages: AsyncIterator[T]) -> AsyncIterator[T]:
+async def as_history[T](pages: AsyncIterator[T]) -> AsyncIterator[T]:
     """Yield the pages of a list. The calls after the first page take history's turns, and never give up."""
     caller = Caller(has_started=True)
     while True:

@@ -170,7 +170,7 @@ def _key_to_pem(data: bytes) -> bytes | None:
     try:
         first, second = (core.load(field) for field in _first_two_fields(data))
         version = first.native if isinstance(first, core.Integer) else None
-    except (KeyError, TypeError, ValueError):
+    except KeyError, TypeError, ValueError:
         return None
     if isinstance(first, core.Sequence) and isinstance(second, core.OctetString):
         label = "ENCRYPTED PRIVATE KEY"

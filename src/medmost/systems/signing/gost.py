@@ -71,7 +71,7 @@ def is_signed(certificate: bytes, data: bytes, signature: bytes) -> bool:
         )
         curve = _CURVES[key["algorithm"]["parameters"][0].dotted]
         point = core.OctetString.load(bytes(key["key"])).native
-    except (KeyError, IndexError, ValueError):  # not a supported GOST key
+    except KeyError, IndexError, ValueError:  # not a supported GOST key
         return False
     size = _COORDINATE_BYTES
     if len(signature) != 2 * size or len(point) != 2 * size:

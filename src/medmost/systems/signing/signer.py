@@ -170,7 +170,7 @@ class Ecdsa(_BaseSigner):
         super().__init__(certificate)
         try:
             loaded = serialization.load_pem_private_key(read_key(key), password=None)
-        except (ValueError, TypeError):
+        except ValueError, TypeError:
             raise signer_error(_("the signing key cannot be read")) from None
         if not isinstance(loaded, EllipticCurvePrivateKey):
             raise signer_error(_("the signing key is not an ECDSA key"))

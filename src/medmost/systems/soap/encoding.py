@@ -64,7 +64,7 @@ def _apply_charset(xml: bytes, charset: str | None) -> bytes:
         return xml
     try:
         return xml if codecs.lookup(charset).name == "utf-8" else xml.decode(charset).encode()
-    except (LookupError, ValueError):
+    except LookupError, ValueError:
         raise ValueError("the message is not in the charset that its header names") from None
 
 

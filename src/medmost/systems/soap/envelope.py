@@ -241,11 +241,15 @@ def _version_of(call: IncomingCall) -> Version:
     return "1.2" if "application/soap+xml" in call.headers.get("content-type", "").lower() else "1.1"
 
 
+def _hex_digest(data: bytes, name: str) -> str:
+    return hashlib.new(name, data).hexdigest()
+
+
 _FILTERS: Final[dict[str, Callable[..., object]]] = {
     "base64": lambda data: base64.b64encode(data).decode(),
     "crc32": zlib.crc32,
     "adler32": zlib.adler32,
-    "digest": lambda data, name: hashlib.new(name, data).hexdigest(),
+    "digest": _hex_digest,
 }
 """Template filters for binary data. The checksum algorithm that a service expects is not always known."""
 

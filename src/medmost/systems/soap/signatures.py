@@ -136,7 +136,7 @@ def _check_timestamp(timestamp: etree._Element, now: datetime) -> None:
             datetime.fromisoformat(text_of(timestamp, name)) for name in ("Created", "Expires")
         )
         fresh = created - MAX_CLOCK_SKEW <= now <= expires + MAX_CLOCK_SKEW
-    except (ValueError, TypeError):
+    except ValueError, TypeError:
         fresh = False
     if not fresh:
         raise SignatureError("the message has expired, or the sender's clock is wrong")

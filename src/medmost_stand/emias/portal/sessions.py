@@ -163,7 +163,7 @@ class PortalSessions:
         population = self._population()
         try:
             login = self._tokens.client(token or "")
-        except (RequestRejected, ValueError):
+        except RequestRejected, ValueError:
             raise PortalError(
                 errors.TOKEN_EXPIRED, "Войдите снова: маркер истёк или неизвестен", 401
             ) from None

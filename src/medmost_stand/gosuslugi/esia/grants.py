@@ -7,7 +7,7 @@ import uuid
 from collections import OrderedDict
 from collections.abc import Iterable
 from dataclasses import asdict, dataclass, field
-from typing import Any, TypeVar
+from typing import Any
 
 import orjson
 
@@ -19,7 +19,6 @@ CODE_SECONDS = 180  # Assumed: the available sources do not give the real lifeti
 REFRESH_SECONDS = 180 * 86_400  # Also assumed.
 SESSION_SECONDS = 3 * 3600
 _MAX_ENTRIES = 2000  # The limit for each of pending requests, codes and sessions.
-_T = TypeVar("_T")
 _REFRESH_PREFIX = "esia-refresh:"
 _CONSENT_PREFIX = "esia-consent:"
 
@@ -183,12 +182,8 @@ class Grants:
         """Issue a refresh token (a UUID) for the same access as `grant`."""
         token = str(uuid.uuid4())
         expires = self._clock.seconds() + REFRESH_SECONDS
-        self._save(
-            _REFRESH_PREFIX,
-            self._refresh,
-            token,
-            Grant(**{**_fields(grant), "expires": expires, "challenge": None}),
-        )
+        fields: dict[str, Any] = _fields(grant) | {"expires": expires, "challenge": None}
+        self._save(_REFRESH_PREFIX, self._refresh, token, Grant(**fields))
         return token
 
     def refresh_grant(self, token: str) -> Grant | None:
@@ -242,7 +237,7 @@ class Grants:
             self._storage.write("DELETE FROM meta WHERE name = ?", (prefix + name,))
 
 
-def _put(entries: OrderedDict[str, _T], value: _T) -> str:
+def _put[T](entries: OrderedDict[str, T], value: T) -> str:
     key = secrets.token_urlsafe(24)
     entries[key] = value
     while len(entries) > _MAX_ENTRIES:
@@ -260,8 +255,6 @@ def _fields(grant: Grant) -> dict[str, Any]:
 
 def _parse_grant(row: dict[str, Any]) -> Grant:
     tuple_fields: Iterable[str] = ("scopes", "permissions", "scope_org")
-    return Grant(
-        **row
-        | {name: tuple(row.get(name, ())) for name in tuple_fields}
-        | {"expires": row["expires"] or float("inf")}
-    )
+    fields: dict[str, Any] = row | {name: tuple(row.get(name, ())) for name in tuple_fields}
+    fields["expires"] = row["expires"] or float("inf")
+    return Grant(**fields)

@@ -60,7 +60,7 @@ def parse(raw: bytes, action: str) -> SoapRequest:
     parser = etree.XMLParser(resolve_entities=False, no_network=True, load_dtd=False, huge_tree=False)
     try:
         root = etree.fromstring(raw, parser)
-    except (etree.XMLSyntaxError, ValueError):
+    except etree.XMLSyntaxError, ValueError:
         raise SoapFault("Тело не разбирается как XML") from None
     body = root.find(f"{{{SOAP}}}Body")
     first = None if body is None else next((child for child in body if isinstance(child.tag, str)), None)

@@ -130,7 +130,7 @@ def _snils_in(xml: bytes) -> set[str] | None:
     parser.EntityDeclHandler = on_entity
     try:
         parser.Parse(xml, True)
-    except (expat.ExpatError, ValueError):
+    except expat.ExpatError, ValueError:
         return None
     return numbers
 

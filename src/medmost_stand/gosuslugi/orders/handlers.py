@@ -181,7 +181,7 @@ def _moscow_time(text: str) -> str:
             raise ValueError("form")
         timestamp = datetime.fromisoformat(match[1] + (match[2] or "+0300").replace(" ", "+"))
         return timestamp.astimezone(MOSCOW).replace(tzinfo=None).isoformat(timespec="milliseconds")
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         message = "updatedAfter: нужно московское время ГГГГ-ММ-ДДTЧЧ:ММ:СС.ССС"
         raise RequestRejected(RejectionReason.BAD_REQUEST, message, "updatedAfter") from None
 

@@ -164,7 +164,7 @@ async def _parse_form(request: web.Request) -> _Form:
         async for part in await request.multipart():
             if isinstance(part, BodyPartReader) and part.name:
                 parts[part.name] = await _read(part)
-    except (ValueError, HttpProcessingError):
+    except ValueError, HttpProcessingError:
         raise order_error("bad_request", "Тело multipart/form-data не разбирается") from None
     if "file" not in parts:
         raise order_error("bad_request", "Нужна часть file", "file")

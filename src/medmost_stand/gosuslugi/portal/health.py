@@ -72,7 +72,7 @@ def _live(system: System, collection: str) -> list[Record]:
 
 def _patient_records(system: System, collection: str, policy_number: str, date_field: str) -> list[Body]:
     records = system.collections[collection].equal({"Номер полиса": policy_number})
-    bodies = [defaultdict(str, record.fields() | {"id": record.id}) for record in records]
+    bodies: list[Body] = [defaultdict(str, record.fields() | {"id": record.id}) for record in records]
     for body in bodies:
         body["Показатели"] = [defaultdict(str, row) for row in body.get("Показатели") or []]
     return sorted(bodies, key=lambda body: _parse_time(body.get(date_field)), reverse=True)

@@ -33,7 +33,7 @@ def check_dates(edition: str, created: str, signature: bytes) -> tuple[str, str]
         certificate = cms.ContentInfo.load(signature)["content"]["certificates"][0].chosen
         valid_from = certificate.not_valid_before
         valid_until = certificate.not_valid_after
-    except (ValueError, TypeError, KeyError, IndexError):
+    except ValueError, TypeError, KeyError, IndexError:
         return "NO_END_ENTITY_CERTIFICATE", "В подписи нет сертификата"
     if moment < valid_from.replace(second=0):
         return "DOC_DATE_MISMATCH_CERT_NOT_BEFORE", "Сертификат выдан позже даты создания документа"

@@ -6,7 +6,7 @@ import os
 from collections.abc import Callable
 from contextlib import closing
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated, Any, TypeVar
+from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 from rich.table import Table
@@ -26,9 +26,6 @@ if TYPE_CHECKING:
     from medmost.features.administration.database.restore import RestoreResult
     from medmost.store.sizes import Accuracy
     from medmost.store.transaction import Transaction
-
-
-T = TypeVar("T")
 
 
 TITLES = {
@@ -191,7 +188,7 @@ def retention(json: Json = False, config: Config = None) -> None:
     _explain_rows({entry.accuracy for entry in found})
 
 
-async def _query(config: Settings, query: Callable[[Transaction], T]) -> T:
+async def _query[T](config: Settings, query: Callable[[Transaction], T]) -> T:
     """Run a read-only query on the state database. This is safe while medmost is running."""
     import sqlite3
 

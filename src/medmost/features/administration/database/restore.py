@@ -160,7 +160,7 @@ def _keys_of(config: Config, state: Path) -> DataKeys | None:
     try:
         with closing(sqlite3.connect(f"{state.absolute().as_uri()}?mode=ro", uri=True)) as connection:
             return _opened(connection, [cipher_of(config)]).keys
-    except (sqlite3.Error, Fatal):
+    except sqlite3.Error, Fatal:
         return None
 
 
@@ -199,7 +199,7 @@ def _lost_decisions(config: Config, backup: Transaction) -> LostDecisions | None
                 clinic_kinds=[kind for kind, mapping in mappings.items() if mapping.kind.belongs_to_clinic],
                 now=time.time(),
             )
-    except (sqlite3.Error, msgspec.DecodeError, ValueError):
+    except sqlite3.Error, msgspec.DecodeError, ValueError:
         return None
 
 

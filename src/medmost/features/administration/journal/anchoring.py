@@ -12,7 +12,7 @@ from concurrent.futures import ThreadPoolExecutor
 from datetime import UTC, datetime
 from functools import cached_property
 from pathlib import Path
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 import structlog
 
@@ -37,7 +37,6 @@ from medmost.translation import EMPTY, Message
 from medmost.translation import gettext as _
 
 log = structlog.get_logger()
-T = TypeVar("T")
 DAY: Final = 86400.0
 CHECK_INTERVAL_SECONDS: Final = 60.0
 FILE_TIMEOUT_SECONDS: Final = 30.0
@@ -159,7 +158,7 @@ class CheckpointService:
             stored += await self._with_file(lambda path: list(read_checkpoints(path)))
         return await asyncio.to_thread(_verified_heads, stored, public_key)
 
-    async def _with_file(self, call: Callable[[Path], T]) -> T:
+    async def _with_file[T](self, call: Callable[[Path], T]) -> T:
         path = self._app.config.folder / self._settings.file
         future = asyncio.get_running_loop().run_in_executor(self._file_thread, call, path)
         try:

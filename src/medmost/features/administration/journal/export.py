@@ -264,7 +264,7 @@ def _verify_entries(path: Path, check: ChainCheck, faults: list[Message]) -> Non
             seq = entry["seq"]
             if not (isinstance(writer, str) and isinstance(seq, int)):
                 raise TypeError
-        except (ValueError, TypeError, KeyError):
+        except ValueError, TypeError, KeyError:
             faults.append(_invalid_line(path, line_number))
             continue
         check.add_entry(writer, seq, text, digest)

@@ -387,6 +387,6 @@ def _when(text: str, lang: Lang) -> str:
         if at is None:
             return text
         formatted = moscow_time((at if at.tzinfo else at.replace(tzinfo=MOSCOW)).timestamp(), lang)
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         return text
     return formatted.rpartition(" ")[0].rstrip(",") if len(text) == len("YYYY-MM-DD") else formatted

@@ -41,7 +41,7 @@ class PaperLinks(msgspec.Struct, forbid_unknown_fields=True):
 
 
 # Links
-@get("/api/v1/links", **route_options(ListLinks, "links") | {"responses": response_specs(list[Link])})
+@get("/api/v1/links", **route_options(ListLinks, "links", responses=response_specs(list[Link])))
 async def links(
     ports: Ports,
     *,

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from typing import TypeVar
-
 from litestar import get
 from msgspec import structs
 
@@ -12,8 +10,6 @@ from medmost.features.daily_work.bulk.schemas import Bulk, BulkPreview, ListBulk
 from medmost.web.guards import WebRequest
 from medmost.web.params import After, Id, Ports, current_user
 from medmost.web.responses import route_options
-
-BulkT = TypeVar("BulkT", bound=Bulk)
 
 
 @get("/api/v1/bulk", **route_options(ListBulks, "bulk"))
@@ -26,6 +22,6 @@ async def proposal(request: WebRequest, ports: Ports, id_: Id, after: After = No
     return _redact(request, await ports.run(ShowBulk(id_, after)))
 
 
-def _redact(request: WebRequest, bulk: BulkT) -> BulkT:
+def _redact[BulkT: Bulk](request: WebRequest, bulk: BulkT) -> BulkT:
     """Remove the decision and its reason unless the user may view values. They can contain personal data."""
     return bulk if current_user(request).may(Right.VALUES) else structs.replace(bulk, how={})

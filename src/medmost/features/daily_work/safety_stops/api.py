@@ -28,9 +28,11 @@ class LetThrough(Struct, forbid_unknown_fields=True, kw_only=True):
     as_of: float | None = None
 
 
-_OPTIONS = route_options(ReleaseSafetyStops, "work") | {
-    "responses": response_specs(SafetyStopReleased, 202, "Pending approval by a second user")
-}
+_OPTIONS = route_options(
+    ReleaseSafetyStops,
+    "work",
+    responses=response_specs(SafetyStopReleased, 202, "Pending approval by a second user"),
+)
 
 
 @post("/api/v1/brakes/{id_:int}/release", status_code=200, **_OPTIONS)

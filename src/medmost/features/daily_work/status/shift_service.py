@@ -60,7 +60,7 @@ def _parse_month(text: str, now: float) -> str:
     try:
         if 0 <= (start := monthly_counts.start_of(text)) <= now:
             return monthly_counts.month_of(start)
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         pass
     raise Fatal(
         "MM-CLI-DAY", _("expected the current or an earlier month, such as {month}").format(month=current)
@@ -71,7 +71,8 @@ def _report_incident(app: App, incident: StoredIncident) -> ShiftTrouble:
     title = kind_title(app, incident.kind) if incident.kind in app.context.mappings else {}
     # A lasting incident is reported again by each worker, and a safety stop whenever it holds more clinics.
     count = 1 if incident.event in incidents.ONGOING_EVENTS else incident.count
-    return ShiftTrouble(**structs.asdict(incident) | {"count": count}, kind_title=title)
+    fields: dict[str, Any] = structs.asdict(incident) | {"count": count}
+    return ShiftTrouble(**fields, kind_title=title)
 
 
 def _count_actions(entries: list[str]) -> list[PersonsActs]:

@@ -16,12 +16,11 @@ from collections.abc import Awaitable, Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 from statistics import fmean
-from typing import Final, TypeVar
+from typing import Final
 
 from medmost.features.federal.booking.connections import Connections
 from medmost.systems.soap.envelope import IncomingCall
 
-T = TypeVar("T")
 SLOW_TIME_FRACTION: Final = 1 / 5
 """A request is slow if it has waited for the database for this fraction of its response time."""
 STALL_SECONDS: Final = 0.75
@@ -99,7 +98,7 @@ class _Queue:
         self._finished_at = -math.inf
         self.arrivals = 0.0
 
-    async def run(self, work: Callable[[], Awaitable[T]], is_served: Callable[[T], bool]) -> T:
+    async def run[T](self, work: Callable[[], Awaitable[T]], is_served: Callable[[T], bool]) -> T:
         self.arrivals += 1
         is_full = self._turns.locked()
         async with self._turns:
@@ -168,12 +167,12 @@ class Admission:
         self._new_sessions += 1
         return True
 
-    async def query(self, call: IncomingCall, read: Callable[[], Awaitable[T]]) -> T:
+    async def query[T](self, call: IncomingCall, read: Callable[[], Awaitable[T]]) -> T:
         """Run a read in its turn."""
         with self.reads.of(call):
             return await self._queries.run(read, lambda _: True)
 
-    async def start_call(
+    async def start_call[T](
         self, call: IncomingCall, start: Callable[[], Awaitable[T]], is_served: Callable[[T], bool]
     ) -> T:
         """Start a booking or cancellation in its turn. One that came too late is not served."""

@@ -12,11 +12,10 @@ from collections import Counter, deque
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field
 from itertools import islice
-from typing import Final, TypeVar
+from typing import Final
 
 from medmost.domain.traffic.bulkheads import BASE_SHARE_DIVISOR
 
-T = TypeVar("T")
 MEMORY_SECONDS: Final = 60.0
 """The time after a clinic's last booking for which its response times are used."""
 CLINIC_SAMPLES: Final = 3
@@ -99,7 +98,7 @@ class Connections:
                 self._grant(first)
             first.decided.set()
 
-    async def send(self, turn: Turn, calls: Awaitable[T], has_responded: Callable[[T], bool]) -> T:
+    async def send[T](self, turn: Turn, calls: Awaitable[T], has_responded: Callable[[T], bool]) -> T:
         """Make the calls of a granted turn, measure them, and release its connection."""
         started_at = _now()
         try:

@@ -10,7 +10,7 @@ import hashlib
 import time
 from contextlib import suppress
 from functools import partial
-from typing import Final, NamedTuple, Protocol, TypeVar, cast
+from typing import Final, NamedTuple, Protocol, cast
 
 import structlog
 from msgspec import structs
@@ -51,7 +51,6 @@ from medmost.systems.soap.envelope import (
 )
 
 log = structlog.get_logger()
-T = TypeVar("T")
 SESSION_TTL_SECONDS: Final = 15 * 60.0
 """Seconds that a session stays associated with its patient."""
 NETWORK_TIME_FRACTION: Final = 1 / 16
@@ -268,7 +267,7 @@ class FerEndpoint:
             return stage, self._read_choice(tx, request, policy) if stage.share else "later"
         return stage, query(tx, request, identifying_fields(policy.pair) or {}, stage)
 
-    def _accept(self, result: T | Reason | None) -> T:
+    def _accept[T](self, result: T | Reason | None) -> T:
         """Return the result of a read, or raise its rejection. None stands for an unknown session.
 
         A read must not raise the rejection itself, because a rollback discards the prepared statements.
@@ -416,7 +415,7 @@ class FerEndpoint:
         )
 
     # ------------------------------------------------------------ helpers
-    async def _read(self, request: HubRequest, call: IncomingCall, work: Work[T]) -> T:
+    async def _read[T](self, request: HubRequest, call: IncomingCall, work: Work[T]) -> T:
         """Run a read for a request. Bookings and cancellations overtake the waiting queries."""
         if request.method not in BOOKING_METHODS:
             return await self._admission.query(call, partial(self._database.read, work))

@@ -105,7 +105,7 @@ class RejectedRecords:
                 return None
             version, created_at = (rejected.version, rejected.made_at) if rejected else (1, None)
             draft = self._drafts.build(tx, row, version, sent_fields, created_at)
-        except (Refused, Fatal):  # an error in a template must not fail the polling cycle
+        except Refused, Fatal:  # an error in a template must not fail the polling cycle
             return None
         if draft.problems or not draft.ready:
             return None

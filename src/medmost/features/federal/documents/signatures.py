@@ -71,7 +71,7 @@ def validate_signature(data: bytes, file: bytes, snils: str | None, *, gost_only
     """
     try:
         return _check(data, file, snils, gost_only=gost_only)
-    except (ValueError, TypeError, KeyError):  # ASN.1 is parsed lazily, so any access can fail
+    except ValueError, TypeError, KeyError:  # ASN.1 is parsed lazily, so any access can fail
         raise invalid_signature(_("the signature file is damaged")) from None
 
 
@@ -82,7 +82,7 @@ def _check(data: bytes, file: bytes, snils: str | None, *, gost_only: bool) -> S
         signed = content["content"] if content["content_type"].native == "signed_data" else None
         signers = [] if signed is None else list(signed["signer_infos"])
         certificates = [] if signed is None else [item.chosen for item in signed["certificates"] or ()]
-    except (ValueError, TypeError, KeyError):
+    except ValueError, TypeError, KeyError:
         signed = None
     if signed is None:
         raise invalid_signature(_("the file is not a signature (expected CMS, .sig or .p7s)"))

@@ -31,7 +31,7 @@ def unpacked(uploads: Iterable[tuple[str, bytes]]) -> Iterator[tuple[str, bytes 
             yield from _members(content)
         except Refused as error:
             yield name, error
-        except (zipfile.BadZipFile, zlib.error, EOFError, ValueError, NotImplementedError):
+        except zipfile.BadZipFile, zlib.error, EOFError, ValueError, NotImplementedError:
             yield name, invalid_signature(_("the archive is damaged, or is not a ZIP file"))
 
 

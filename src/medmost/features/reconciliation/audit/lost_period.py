@@ -74,7 +74,7 @@ def parse_restore_time(text: str, now: float) -> int:
     try:
         moment = datetime.fromisoformat(text.strip())
         at = (moment if moment.tzinfo else moment.replace(tzinfo=MOSCOW)).timestamp()
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         message = _("specify the time of the backup in the form 2027-03-15T02:00")
         raise Fatal("MM-AUDIT-TIME", message) from None
     if at > now:

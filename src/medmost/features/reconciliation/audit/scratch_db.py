@@ -11,7 +11,7 @@ import os
 from collections.abc import Callable, Sequence
 from pathlib import Path
 from types import TracebackType
-from typing import Any, TypeVar
+from typing import Any
 
 import structlog
 
@@ -29,10 +29,7 @@ THREAD_MEMORY_MB = 125
 """The megabytes that DuckDB needs for each thread. With less, it spills to disk unnecessarily."""
 
 
-T = TypeVar("T")
-
-
-async def in_thread(function: Callable[..., T], *arguments: Any, **keywords: Any) -> T:
+async def in_thread[T](function: Callable[..., T], *arguments: Any, **keywords: Any) -> T:
     """Like `asyncio.to_thread`, but a cancellation waits for the call, so the database can then be closed."""
     call = asyncio.ensure_future(asyncio.to_thread(function, *arguments, **keywords))
     try:

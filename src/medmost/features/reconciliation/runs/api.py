@@ -89,7 +89,7 @@ class ReportWish(Struct, forbid_unknown_fields=True, kw_only=True):
 @post(
     "/api/v1/runs/{what:str}/{id_:int}/report",
     status_code=200,
-    **route_options(MakeReport, "runs") | {"responses": FILE | PROBLEMS},
+    **route_options(MakeReport, "runs", responses=FILE | PROBLEMS),
 )
 async def report(ports: Ports, what: What, id_: Id, data: JSONBody[ReportWish]) -> Response[bytes]:
     file = await ports.run(MakeReport(what=what[:-1], id=id_, format=data.format, lang=data.lang))

@@ -267,7 +267,8 @@ async def _next_conflict(
     filters = to_operation_fields(request, chosen | {"state": "open"})
     after = id_
     while True:
-        page = await ports.run(ListConflictPage(**filters | {"after": after}))
+        filters["after"] = after
+        page = await ports.run(ListConflictPage(**filters))
         next_id = next((row.id for row in page.rows if row.pair not in reserved), None)
         if next_id is not None or page.more is None:
             return next_id

@@ -180,7 +180,9 @@ def _pending_approvals(tx: Transaction, app: App) -> dict[str, Effect]:
         if version := waiting.get(kind):
             targets.append(f"approve {kind} {approved[kind].hash} -> {version.hash}")
             rules = changes(msgspec.json.decode(approved[kind].rule), msgspec.json.decode(version.rule))
-            lines += map(Message, *(describe_changes(rules, mapping.kind, lang) for lang in ("ru", "en")))
+            lines += map(
+                Message, *(describe_changes(rules, mapping.kind, lang) for lang in ("ru", "en")), strict=True
+            )
         if targets:
             summary = _("{kind}: approves these mapping changes: {changes}.")
             described = summary.format(kind=kind_heading(app, kind), changes=join("; ", lines))

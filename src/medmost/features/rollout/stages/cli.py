@@ -108,8 +108,8 @@ def _change_stage(folder: Path | None, request: StageRequest, json: bool) -> Non
     current = {kind: stage for kind, stage in result.items() if stage in tuple(Stage) and kind != "proposed"}
     if current:
         config = load(folder)
-        for kind, stage in current.items():
-            for warning in stage_warnings(config, kind, stage, proposed):
+        for kind, name in current.items():
+            for warning in stage_warnings(config, kind, name, proposed):
                 warn(warning)
     finish((code, result), json, at_terminal=print_stage_change)
 

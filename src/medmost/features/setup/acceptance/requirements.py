@@ -302,5 +302,5 @@ async def run_requirement(requirement: Requirement, sandbox: Sandbox) -> list[Me
     except MedmostError as error:
         sandbox.wasted_seconds += time.monotonic() - started if isinstance(error, Transient) else 0.0
         return [Message(error.text("ru"), error.text("en"))]
-    except (LookupError, ValueError):
+    except LookupError, ValueError:
         return [_("a previous test did not create its record")]

@@ -131,7 +131,7 @@ def _openssl(command: str, *arguments: str, files: tuple[int, ...] = ()) -> str 
             timeout=_TIMEOUT_SECONDS,
             check=True,
         )
-    except (OSError, subprocess.SubprocessError):
+    except OSError, subprocess.SubprocessError:
         return None
     return result.stdout.decode()
 

@@ -426,7 +426,7 @@ def _resolve_reference(value: str, environ: Mapping[str, str], folder: Path) -> 
     if scheme == "file" and name:
         try:
             return (folder / Path(name).expanduser()).read_text(encoding="utf-8-sig")
-        except (OSError, UnicodeDecodeError):
+        except OSError, UnicodeDecodeError:
             raise ValueError(
                 _("a value in the file {name}, but it cannot be read").format(name=name)
             ) from None

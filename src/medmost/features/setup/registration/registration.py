@@ -82,7 +82,7 @@ class _RegistrationClient:
             ) as response:
                 status = response.status
                 raw = await response.read()
-        except (aiohttp.ClientError, TimeoutError, OSError):
+        except aiohttp.ClientError, TimeoutError, OSError:
             raise Transient(
                 "MM-ACC-UNREACHABLE", _("{reason} cannot be reached").format(reason=text)
             ) from None

@@ -451,7 +451,7 @@ class _Validator:
 def _is_time_zone(name: str) -> bool:
     try:
         ZoneInfo(name)
-    except (ZoneInfoNotFoundError, ValueError, OSError):  # unknown zone, path traversal or a directory
+    except ZoneInfoNotFoundError, ValueError, OSError:  # unknown zone, path traversal or a directory
         return False
     return True
 

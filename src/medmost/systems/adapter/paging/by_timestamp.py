@@ -176,7 +176,7 @@ class TimestampPaginator:
             border = read(saved.border)
             started = read(saved.started)
             deletes = read(saved.deletes) if saved.deletes is not None else None
-        except (ValueError, msgspec.ValidationError):
+        except ValueError, msgspec.ValidationError:
             return ScanPosition(border=None), 1, None
         position = ScanPosition(
             border=border, started=started, page=saved.page, row=saved.row, size=saved.size

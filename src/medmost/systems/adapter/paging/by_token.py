@@ -296,7 +296,7 @@ class TokenPaginator:
                 None if text is None else lists.form.read(text)
                 for text in (saved.since, saved.started, saved.border)
             )
-        except (ValueError, msgspec.ValidationError):
+        except ValueError, msgspec.ValidationError:
             saved = _TokenCursor()
             since = None
             started = None

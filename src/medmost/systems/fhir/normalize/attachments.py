@@ -120,5 +120,5 @@ def _take_text(form: Doc) -> str:
     try:
         content = base64.b64decode("".join(data.split()), validate=True)
         return content.decode(charset[1] if charset else "utf-8-sig").strip()
-    except (ValueError, LookupError):
+    except ValueError, LookupError:
         return ""

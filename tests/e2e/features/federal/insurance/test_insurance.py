@@ -111,8 +111,8 @@ async def test_simulator_responses_match_official_schema(tmp_path: Path) -> None
             person = f"<m:personSearchInfo><m:pcy><c:enp>{number}</c:enp></m:pcy></m:personSearchInfo>"
             return f"<m:personDataSearchParams>{person}</m:personDataSearchParams>"
 
-        for policy in (await systems.export("gosuslugi", "policies")).values():
-            number = str(policy.get("Номер полиса"))
+        for copy in (await systems.export("gosuslugi", "policies")).values():
+            number = str(copy.get("Номер полиса"))
             response = await call("getPersonDataRequest", describe(number))
             assert schema_errors(response) == [], number
             assert response.findtext(".//{*}enp") == number

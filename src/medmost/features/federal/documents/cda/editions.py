@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from functools import cache
 from pathlib import Path
+from typing import Any
 
 import msgspec
 
@@ -117,7 +118,7 @@ def _load(number: str, roots: Sequence[Path], contents: Mapping[Path, bytes]) ->
         raise Fatal("MM-DOC-TEMPLATE", _("{directory}: edition.yaml is missing").format(directory=directory))
     edition = validate_file(YamlSource(files[0], FILE_ERROR_CODES), EditionFile)
     folders = tuple(folder for root in roots for folder in (root / number, root) if folder.is_dir())
-    values = msgspec.structs.asdict(edition) | {"number": number, "folders": folders}
+    values: dict[str, Any] = msgspec.structs.asdict(edition) | {"number": number, "folders": folders}
     return Edition(**values, files=TemplateFiles(folders, contents))
 
 

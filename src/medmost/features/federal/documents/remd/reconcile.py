@@ -111,7 +111,7 @@ class RegistryComparison:
             start = since + day * DAY
             try:
                 remote_uids |= await self._search(organization, edition, start, start + DAY)
-            except (Refused, ServerFault):
+            except Refused, ServerFault:
                 break
         return remote_uids
 

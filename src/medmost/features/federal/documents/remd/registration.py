@@ -233,7 +233,7 @@ class Registration:
         search = Search(organization=organization, edition=edition, since=since, until=now + DAY)
         try:
             numbers = await self.remd.search(search, self._context.clock.now())
-        except (Refused, AccessDenied, ServerFault):
+        except Refused, AccessDenied, ServerFault:
             return False
         except MedmostError:
             for item in group:  # the other organizations go first in the next cycle

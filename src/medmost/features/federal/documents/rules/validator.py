@@ -169,7 +169,7 @@ class _Runner:
                 return orjson.loads(await process.stdout.readline())
         except TimeoutError:
             reason = _("the validator did not respond in {seconds} s").format(seconds=round(TIMEOUT_SECONDS))
-        except (OSError, ValueError):
+        except OSError, ValueError:
             reason = _("the validator stopped unexpectedly; check that the server has enough free memory")
         self._fail(reason)
         return None

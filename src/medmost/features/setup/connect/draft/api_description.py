@@ -82,7 +82,7 @@ def read_api(paths: Sequence[Path]) -> Api:
         if isinstance(document, dict) and document.keys() & {"openapi", "swagger"}:
             try:
                 _Specification(document, api).read()
-            except (AttributeError, KeyError, TypeError, ValueError):
+            except AttributeError, KeyError, TypeError, ValueError:
                 raise draft_error(path, _("this is not a valid OpenAPI 3 or Swagger 2 document")) from None
             continue
         # Only a known word is taken from the file's name, which may also contain a patient's.

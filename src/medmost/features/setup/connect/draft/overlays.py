@@ -156,7 +156,7 @@ def _matched(field: RowField, path: str, values: list[Any]) -> Any:
     if is_writable and lens.read(values[0]) is not None:
         formats = _writing_formats(field, lens, values[0])
     change = SchemaChange(what="format", risk="breaking", field=field.name, at=path, formats=formats)
-    location = (
+    location: dict[str, Any] = (
         {"at": path} | ({"or": []} if field.emias.also else {}) | (location_patch(field, SIDE, change) or {})
     )
     entry: dict[str, Any] = {"name": field.name, SIDE.value: location}

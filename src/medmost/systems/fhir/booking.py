@@ -23,6 +23,7 @@ from medmost.systems.error_mapping import before_write, invalid_response_error, 
 from medmost.systems.fhir.bundles import member
 from medmost.systems.fhir.client import GONE, FhirClient
 from medmost.systems.fhir.datatypes import instant
+from medmost.systems.fhir.identifiers import identifier_systems
 from medmost.systems.fhir.read_log import ReadLog
 from medmost.systems.fhir.slots import OCCUPYING, UPCOMING, VACATED, Slots, freed
 from medmost.systems.http.calls import Call, SystemResponse
@@ -97,7 +98,7 @@ class Bookings:
         self._options = system.fhir or FhirOptions()
         self._root = system.records.removesuffix("/{collection}")
         self._is_known_nonatomic = False
-        self.slots = Slots(client, self.update_slot, read_log)
+        self.slots = Slots(client, self.update_slot, read_log, identifier_systems(system))
 
     async def write(self, change: Change, send: Send, until: float) -> SystemResponse:
         """Apply a change to any resource, and return the response for that resource."""

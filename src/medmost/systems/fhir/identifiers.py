@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from medmost.domain.record import Doc
+from medmost.systems.adapter.definition.language import SystemFile
 from medmost.systems.fhir.datatypes import by_preference, elements
 
 OMS = "https://fhir.ru/ig/core/systems/oms"
@@ -49,6 +50,14 @@ def belongs_to(identifier: Doc, system: str) -> bool:
 
 def value_of(identifier: Doc) -> str:
     return str(identifier.get("value") or "").strip().removeprefix("urn:oid:")
+
+
+def identifier_systems(system: SystemFile) -> dict[str, str]:
+    """Return the identifier system by which the mappings know each resource type."""
+    return {
+        name: reference if isinstance(reference, str) else reference.identifier
+        for name, reference in system.references.items()
+    }
 
 
 def current_identifier(resource: Doc, system: str, today: str) -> Doc | None:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from datetime import UTC, datetime, timedelta
 from functools import partial
@@ -12,7 +12,7 @@ from urllib.parse import urlencode
 
 import structlog
 
-from medmost.domain.bookable import Obstacle, Period, Terms, day_at, find_obstacle
+from medmost.domain.bookable import Obstacle, Terms, day_at, find_obstacle
 from medmost.domain.errors import MedmostError
 from medmost.domain.record import Doc
 from medmost.domain.slot_log import MAX_VISIT
@@ -21,6 +21,7 @@ from medmost.systems.fhir.bundles import member
 from medmost.systems.fhir.client import UNSUPPORTED, FhirClient
 from medmost.systems.fhir.datatypes import UnreadableError, descendants, instant
 from medmost.systems.fhir.graph import parse_reference
+from medmost.systems.fhir.identifiers import current_identifier, value_of
 from medmost.systems.fhir.normalize.closed_actors import closed_periods, last_day_of
 from medmost.systems.fhir.normalize.owners import objects
 from medmost.systems.fhir.normalize.visit_roles import Role, role_of
@@ -47,7 +48,15 @@ class RemovedSlots:
     `fetched` contains the resources that this write has already read, and receives further ones.
     """
 
-    def __init__(self, client: FhirClient, read_log: ReadLog, fetched: dict[str, Doc], until: float) -> None:
+    def __init__(
+        self,
+        client: FhirClient,
+        read_log: ReadLog,
+        systems: Mapping[str, str],
+        fetched: dict[str, Doc],
+        until: float,
+    ) -> None:
+        self._systems = systems
         self._client = client
         self._read_log = read_log
         self._until = until
@@ -63,20 +72,30 @@ class RemovedSlots:
 
     def _terms(self, schedule: Doc) -> Terms:
         resolve = partial(self._resolve, container=schedule)
-        owners = [resolve(reference) for reference in self._owners(schedule)]
+        room = self._room(schedule)
+        owner = resolve(next(iter(self._owners(schedule)), {}))
+        # A room with a branch's own OID belongs to that branch, although the parent may manage it.
+        is_closed = owner.get("active") is False and self._oid(room) in ("", self._oid(owner))
         return Terms(
-            is_clinic_closed=bool(owners) and all(owner.get("active") is False for owner in owners),
-            closed_periods=(Period(),)
-            if schedule.get("active") is False
-            else closed_periods(schedule, resolve),
+            is_clinic_closed=is_closed,
+            closed_periods=closed_periods(schedule, resolve),
             last_day=last_day_of(schedule.get("planningHorizon")),
         )
 
+    def _room(self, schedule: Doc) -> Doc:
+        actors = (self._resolve(reference, schedule) for reference in objects(schedule.get("actor")))
+        return next((actor for actor in actors if actor.get("resourceType") == "Location"), {})
+
     def _owners(self, schedule: Doc) -> list[Doc]:
         """Return the reference to the organization of a Schedule's first Location, if it names one."""
-        actors = (self._resolve(reference, schedule) for reference in objects(schedule.get("actor")))
-        room = next((actor for actor in actors if actor.get("resourceType") == "Location"), {})
-        return objects(room.get("managingOrganization"))
+        return objects(self._room(schedule).get("managingOrganization"))
+
+    def _oid(self, resource: Doc) -> str:
+        system = self._systems.get(str(resource.get("resourceType")), "")
+        today = day_at(self._client.server_time.now().timestamp()).isoformat()
+        with suppress(UnreadableError):
+            return value_of(current_identifier(resource, system, today) or {})
+        return ""
 
     async def exclude_from(self, slots: list[Doc]) -> list[Doc]:
         """Return the Slots that are neither retracted nor closed on their day. A horizon removes no Slot."""

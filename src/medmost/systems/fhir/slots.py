@@ -6,7 +6,7 @@ mark is a durable record of the intent, from which `finish` completes the work a
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Mapping
 from contextlib import suppress
 from datetime import timedelta
 from functools import partial
@@ -42,7 +42,8 @@ Update = Callable[[Doc, float], Awaitable[object]]
 
 
 class Slots:
-    def __init__(self, client: FhirClient, update: Update, log: ReadLog) -> None:
+    def __init__(self, client: FhirClient, update: Update, log: ReadLog, systems: Mapping[str, str]) -> None:
+        self._systems = systems
         self._client = client
         self._update = update
         self._log = log
@@ -103,7 +104,7 @@ class Slots:
         `owner` identifies the booking. Raises `Refused` with the meaning `slot_taken` if no Slot is free,
         and without a meaning if the time cannot be booked or the appointment is longer than the free Slots.
         """
-        removed = RemovedSlots(self._client, self._log, fetched, until)
+        removed = RemovedSlots(self._client, self._log, self._systems, fetched, until)
         slots = await self._bookable(
             appointment, await self._candidates(appointment, schedules, until), removed
         )
@@ -146,7 +147,9 @@ class Slots:
             raise rejection_error(self._side, RemoteError("joint-visit", reason))
         schedules = await self._schedules(appointment, fetched, until)
         if not self._expects_slots and await self._uses_slots(appointment, schedules, until) is False:
-            await self._bookable(appointment, [], RemovedSlots(self._client, self._log, fetched, until))
+            await self._bookable(
+                appointment, [], RemovedSlots(self._client, self._log, self._systems, fetched, until)
+            )
             return None
         if slot := await self._reserve(appointment, schedules, owner, fetched, until):
             self._expects_slots = True

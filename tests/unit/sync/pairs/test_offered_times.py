@@ -52,7 +52,7 @@ class Office:
 
 def draw(rng: Random, *, has_actors: bool = False) -> dict[int, Office]:
     def actors() -> tuple[Any, ...]:
-        closed = rng.choice(["", "", "", "", "", "doctor", "room", "service"])
+        closed = rng.choice(["", "", "", "", "", "doctor", "room", "service", "schedule"])
         return closed, rng.choice([0, 0, 1]), rng.choice([1, 2, 2])
 
     return {
@@ -127,7 +127,11 @@ def fhir_resources(state: dict[int, Office]) -> list[dict[str, Any]]:
             },
             {"resourceType": "PractitionerRole", "id": f"p{doctor}", "period": period}
             | {"practitioner": ref(f"Practitioner/d{doctor}")},
-            schedule(doctor, *actors) | {"planningHorizon": {"end": str(DAYS[office.horizon])}},
+            schedule(doctor, *actors)
+            | {
+                "planningHorizon": {"end": str(DAYS[office.horizon])},
+                "active": office.closed_actor != "schedule",
+            },
         ]
     return resources
 
@@ -223,6 +227,28 @@ async def test_fer_offers_the_times_that_it_books(tmp_path, seed: int) -> None:
         codes = {time: (await hub.book(ids[time], oid(time[0]))).code for time in TIMES}
         assert {time for time in TIMES if codes[time] == "SUCCESS"} == expected(state)
         assert times_with(app, Side.EMIAS, "visit", "booked") == expected(state)
+
+
+async def test_inactive_schedule_offers_none_of_its_remaining_slots(tmp_path) -> None:
+    state = dict.fromkeys(DOCTORS, Office()) | {1: Office(closed_actor="schedule")}
+    async with fhir_clinic(state).synchronized(tmp_path, stated_times=STATED_TIMES) as app:
+        assert times_with(app, Side.GOSUSLUGI, "slot", "free") == expected(state)
+        await book_everything(app, BOOKING["policy_number"], state)
+
+
+@pytest.mark.parametrize("is_open", [True, False])
+async def test_room_with_a_branchs_oid_follows_that_branch_and_not_its_manager(tmp_path, is_open) -> None:
+    state = dict.fromkeys(DOCTORS, Office()) | {1: Office(is_branch_open=is_open)}
+    clinic = fhir_clinic(state)
+    branch = clinic.server.records["Organization"]["o1"]
+    identifier = branch["identifier"][0] | {"value": oid(9)}
+    clinic.put(
+        branch | {"id": "parent", "identifier": [identifier], "active": not is_open},
+        room(1, identifier=branch["identifier"], managingOrganization=ref("Organization/parent")),
+    )
+    async with clinic.synchronized(tmp_path, stated_times=STATED_TIMES) as app:
+        assert times_with(app, Side.GOSUSLUGI, "slot", "free") == expected(state)
+        await book_everything(app, BOOKING["policy_number"], state)
 
 
 async def test_visit_at_a_closed_branch_stays_and_can_be_canceled_but_not_moved(tmp_path) -> None:

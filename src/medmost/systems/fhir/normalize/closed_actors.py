@@ -21,7 +21,9 @@ Resolve = Callable[[Doc], Doc]
 
 
 def closed_periods(schedule: Doc, resolve: Resolve) -> tuple[Period, ...]:
-    """Return the days on which a Schedule has no working doctor, room, building or service."""
+    """Return the days on which a Schedule is inactive, or lacks a doctor, room, building or service."""
+    if schedule.get("active") is False:
+        return (Period(),)
     actors = (resolve(reference) for reference in objects(schedule.get("actor")))
     roles = (actor for actor in actors if actor.get("resourceType") == "PractitionerRole")
     limits = sorted({day for role in roles for day in _days_of(role.get("period")) if day})

@@ -109,7 +109,7 @@ def _doctor_posts(schedule: Doc, graph: Graph) -> set[str]:
 def _apply_closures(doc: Doc, actors: list[Doc], graph: Graph) -> None:
     """List the days on which a Schedule is closed. Deactivate it, or else put the working actors first."""
     resolve = partial(graph.resolve_flag, container=doc)
-    if doc.get("active") is False or "" < last_day_of(doc.get("planningHorizon")) < graph.today:
+    if "" < last_day_of(doc.get("planningHorizon")) < graph.today:
         return
     if periods := closed_periods(doc, resolve):
         doc[ADDED] = doc.get(ADDED, {}) | {"closed": format_periods(periods)}

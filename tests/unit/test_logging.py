@@ -22,7 +22,7 @@ PERSONAL = [
     ("позвоните 8 (910) 220-64-15", "220-64-15"),
     ("позвоните 89102206415", "9102206415"),
     ("напишите ivanova.anna@mail.example.ru!", "ivanova"),
-    ("smtp://robot:hunter2@mail:25 refused", "hunter2"),
+    ("smtp://robot:hunter2@mail:25 refused", "hunter2"),  # kingfisher:ignore
     ("GET https://emias/api/v1/visits?policy=1", "policy=1"),
     ("Authorization: Bearer eyJhbGciOiJSUzI1NiJ9.e30.x", "eyJ"),
     ("secret whsec_Z29zdXNsdWdp", "Z29z"),

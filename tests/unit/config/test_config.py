@@ -152,7 +152,7 @@ MISTAKES = [
     ('"embedded:"', '"redis:"', "MM-CFG-VALUE", "medmost.toml:5: queue.url", "embedded:"),
     (
         "sqlite:///state.db",
-        "postgresql://me:secret@db/m",
+        "postgresql://me:secret@db/m",  # kingfisher:ignore
         "MM-CFG-SECRET",
         "medmost.toml:2: state.url",
         "пароль",
@@ -584,7 +584,7 @@ def test_init_rejects_an_unknown_system(tmp_path: Path) -> None:
         "https//medmost.example.ru",
         "https://",
         "https://medmost.example.ru?x=1",
-        "https://user:pass@medmost.example.ru",
+        "https://user:pass@medmost.example.ru",  # kingfisher:ignore
         "https://medmost .example.ru",
         "https://[medmost",
         "ftp://medmost",

@@ -190,7 +190,7 @@ def test_fhir_login_is_stored_beside_the_clinics_own_lines(installation: Install
 @pytest.mark.parametrize(
     ("key", "value"),
     [
-        ("state.url", "postgresql://medmost:tajemstvi@db/medmost"),
+        ("state.url", "postgresql://medmost:tajemstvi@db/medmost"),  # kingfisher:ignore
         ("state.url", "postgresql://medmost@db/medmost?password=tajemstvi"),
         ("gosuslugi.remd.allow", "none"),
         ("gosuslugi.fer.allow", "10.1.2.3/24"),

@@ -548,7 +548,7 @@ class DeclarativeSystem:
         if observation is None or observation.inferred:
             raise invalid_response_error(self.side, _("the record was not found after it was written"))
         confirmed = write.ref is None or self._confirms(response, record)
-        if not confirmed and observation.version == write.expected:
+        if not confirmed and observation.version == write.expected and not _is_revised(write, observation):
             raise invalid_response_error(
                 self.side, _("the response did not confirm the update, and the record is unchanged")
             )
@@ -643,6 +643,14 @@ def _contains_sent_members(record: Doc, body: Doc) -> bool:
     return body.keys() <= record.keys() or all(
         name in record or value in (None, "") for name, value in body.items()
     )
+
+
+def _is_revised(write: Write, read: Observation) -> bool:
+    """Return whether a member that an update changes has changed without a new version."""
+    base, doc = write.base, read.doc
+    if not read.may_be_revised or base is None or doc is None:
+        return False
+    return any(base.get(name) not in (value, doc.get(name)) for name, value in write.doc.items())
 
 
 def _decoded(text: Any) -> bytes:

@@ -10,6 +10,7 @@ from collections.abc import Sequence
 from typing import Any, Final
 
 from medmost.domain.record import Side
+from medmost.domain.rollout.stages import Stage
 from medmost.domain.wait_reasons import WaitReason
 from medmost.store import settings
 from medmost.store.controls import held_changes, stages
@@ -27,15 +28,32 @@ _IS_OBSTRUCTED: Final = (
     f"state = 'dead' OR attempts > 1 OR (state = 'waiting' AND reason NOT IN ({_ROUTINE_WAITS}))"
 )
 _IS_UNLISTED: Final = "NOT EXISTS (SELECT 1 FROM pair_cause WHERE pair = item.pair AND outdated = 1)"
+_SILENT_STAGES: Final = ", ".join(f"'{stage}'" for stage in Stage if not stage.share)
+_IS_LEFT_TO_OTHER_SERVICE: Final = (
+    f"(reason = '{WaitReason.STAGE}' "
+    f"OR kind IN (SELECT stage.kind FROM stage WHERE stage.stage IN ({_SILENT_STAGES}))) "
+    "AND NOT EXISTS (SELECT 1 FROM booking WHERE booking.pair = item.pair AND act = 'book')"
+)
 _IS_HELD_BY_CONFLICT: Final = (
     "EXISTS (SELECT 1 FROM pair WHERE id = item.pair AND pair.state = 'conflict' AND g_presence = 'here') "
     "AND NOT EXISTS (SELECT 1 FROM delivery WHERE pair = item.pair AND replaces_copy = 1)"
 )
 
 
-def count(tx: Transaction, personal_kinds: Sequence[str], now: float, *, is_reachable: bool) -> int:
-    """Return the number of outdated copies. `is_reachable` specifies whether Gosuslugi responds."""
-    parts = _parts(personal_kinds, _open_kinds(tx, personal_kinds, is_reachable=is_reachable), now)
+def count(
+    tx: Transaction,
+    personal_kinds: Sequence[str],
+    now: float,
+    *,
+    is_reachable: bool,
+    forwarded_kinds: Sequence[str],
+) -> int:
+    """Return the number of outdated copies. `is_reachable` specifies whether Gosuslugi responds.
+
+    Another service reports the changes to the bookings of `forwarded_kinds` that the stage leaves to it.
+    """
+    open_kinds = _open_kinds(tx, personal_kinds, is_reachable=is_reachable)
+    parts = _parts(personal_kinds, open_kinds, forwarded_kinds, now)
     query = " UNION ALL ".join(f"SELECT COUNT(*) FROM (SELECT {rows}) AS part" for rows, _ in parts)
     return sum(row[0] for row in tx.execute(query, [value for _, values in parts for value in values]))
 
@@ -47,6 +65,7 @@ def page(
     chosen: RecordFilter,
     *,
     is_reachable: bool,
+    forwarded_kinds: Sequence[str],
     after: int,
     limit: int,
 ) -> list[int]:
@@ -55,7 +74,7 @@ def page(
     where, filter_values = chosen.where("item.pair")
     ids = []
     for kind in personal_kinds:
-        for rows, values in _parts([kind], open_kinds, now):
+        for rows, values in _parts([kind], open_kinds, forwarded_kinds, now):
             query = f"SELECT {rows} AND pair > ? {where} ORDER BY pair LIMIT ?"
             ids += [row[0] for row in tx.execute(query, (*values, after, *filter_values, limit))]
     return sorted(ids)[:limit]
@@ -67,13 +86,16 @@ def _open_kinds(tx: Transaction, kinds: Sequence[str], *, is_reachable: bool) ->
     return list(stages.defer_stages(tx)().open_kinds(kinds)) if is_sending else []
 
 
-def _parts(kinds: Sequence[str], open_kinds: Sequence[str], now: float) -> list[tuple[str, list[Any]]]:
+def _parts(
+    kinds: Sequence[str], open_kinds: Sequence[str], forwarded_kinds: Sequence[str], now: float
+) -> list[tuple[str, list[Any]]]:
     """Return a query for the pairs of each index, without SELECT, and its parameters. No pair is in two."""
     personal = f"kind IN ({_placeholders(kinds)})"
     undelivered = (
         f"pair FROM delivery AS item WHERE replaces_copy = 1 AND {personal} "
         f"AND (first_at <= ? OR kind NOT IN ({_placeholders(open_kinds)}) OR {_IS_OBSTRUCTED}) "
-        f"AND {_IS_UNLISTED} AND NOT {IS_SET_ASIDE}"
+        f"AND {_IS_UNLISTED} AND NOT {IS_SET_ASIDE} "
+        f"AND NOT (kind IN ({_placeholders(forwarded_kinds)}) AND {_IS_LEFT_TO_OTHER_SERVICE})"
     )
     in_conflict = (
         f"DISTINCT pair FROM conflict AS item WHERE state = 'open' AND {personal} "
@@ -86,7 +108,7 @@ def _parts(kinds: Sequence[str], open_kinds: Sequence[str], now: float) -> list[
     )
     return [
         (f"pair FROM pair_cause AS item WHERE outdated = 1 AND {personal}", [*kinds]),
-        (undelivered, [*kinds, now - GRACE_SECONDS, *open_kinds]),
+        (undelivered, [*kinds, now - GRACE_SECONDS, *open_kinds, *forwarded_kinds]),
         (in_conflict, [*kinds]),
         (found, [*kinds]),
     ]

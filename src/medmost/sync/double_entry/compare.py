@@ -11,7 +11,6 @@ from medmost.domain.rollout.criteria import ComparisonVerdict
 from medmost.domain.rollout.double_entry import RECORD
 from medmost.domain.rollout.stages import Stage
 from medmost.domain.states import Hold, Presence
-from medmost.store.channels import bookings
 from medmost.store.controls import comparisons, trials
 from medmost.store.controls.comparisons import VOID, WAITING, EntryComparison
 from medmost.store.controls.trials import Trial
@@ -19,6 +18,7 @@ from medmost.store.records.pairs import PairRow
 from medmost.sync.double_entry.expected_write import close, compare_entry, invalid_field_names
 from medmost.sync.double_entry.false_matches import undo_false_match
 from medmost.sync.pairs.first_copies import has_had_copy, is_disconnected
+from medmost.sync.pairs.forwarded_bookings import is_reported_elsewhere
 from medmost.sync.pairs.planning import plan_pair
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.sync.pairs.working_set import WorkingSet
@@ -85,12 +85,6 @@ def is_exempt(work: WorkingSet, row: PairRow) -> bool:
     """
     is_unrequested = bool(work.context.declared_kind(row.pair.kind).on_demand_sides)
     return not has_had_copy(row.pair) and (is_unrequested or is_disconnected(work, row))
-
-
-def _is_reported_elsewhere(work: WorkingSet, row: PairRow) -> bool:
-    """Return whether the existing booking service reports a visit's changes to КУ ФЭР, unseen by medmost."""
-    is_forwarded = work.context.declared_kind(row.pair.kind).channel == "fer"
-    return is_forwarded and not bookings.is_booked_by_medmost(work.tx, row.pair.id)
 
 
 def _predates(observation: Observation, moment: float) -> bool:
@@ -165,7 +159,7 @@ def _open_comparison(
         if not names:
             return  # the update only made this record match the other one
     if is_exempt(work, row) or (
-        operation != "create" and source is Side.EMIAS and _is_reported_elsewhere(work, row)
+        operation != "create" and source is Side.EMIAS and is_reported_elsewhere(work, row)
     ):
         return
     comparison = EntryComparison(

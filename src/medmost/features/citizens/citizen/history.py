@@ -15,7 +15,7 @@ from medmost.domain.rollout.stages import Stage
 from medmost.domain.states import DocumentState, PairState, Presence
 from medmost.domain.summaries import is_cancelled
 from medmost.domain.values.moscow_time import moscow_time
-from medmost.domain.visibility import is_on_display, opens_no_task, shows_outdated_copy
+from medmost.domain.visibility import is_on_display, opens_no_task
 from medmost.domain.wait_reasons import WaitReason
 from medmost.features.citizens.citizen.policies import PolicyChoice
 from medmost.features.citizens.links.matching import person_of_holder
@@ -30,6 +30,7 @@ from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.authorization import Access, authorize, served_visibility
 from medmost.sync.pairs.context import Context
+from medmost.sync.pairs.forwarded_bookings import is_copy_outdated
 from medmost.sync.pairs.trial_holds import counts_as_in_sync
 from medmost.sync.pairs.working_set import WorkingSet
 from medmost.sync.rereads.patient_links import personal_kinds
@@ -243,7 +244,7 @@ def describe(
 
 def _is_copy_outdated(tx: Transaction, context: Context, row: PairRow, catalog: EditionCatalog) -> bool:
     kind = context.kind_for(row.pair)
-    if not kind.personal or not shows_outdated_copy(row.pair, kind, row.state, row.behind):
+    if not kind.personal or not is_copy_outdated(WorkingSet(tx, context), row):
         return False
     return may_be_seen(tx, row.pair, catalog)
 

@@ -9,7 +9,7 @@ import msgspec
 
 from medmost.domain.reasons import RESTRICTING, WRONG_COPY, Reason
 from medmost.domain.states import Presence
-from medmost.domain.visibility import shows_outdated_copy, shows_wrong_copy
+from medmost.domain.visibility import shows_wrong_copy
 from medmost.features.citizens.citizen import history
 from medmost.features.citizens.citizen.policies import PolicyChoice
 from medmost.features.citizens.citizen.receipts import Receipt
@@ -20,6 +20,7 @@ from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.authorization import served_visibility
 from medmost.sync.pairs.context import Context
+from medmost.sync.pairs.forwarded_bookings import is_copy_outdated
 from medmost.sync.pairs.working_set import WorkingSet
 from medmost.sync.rereads.patient_links import personal_kinds
 
@@ -56,7 +57,7 @@ def misleading_copies(
     listed = []
     for row in _candidates(work, links.patient_index(context.cipher, number)):
         kind = context.declared_kind(row.pair.kind)
-        is_outdated = shows_outdated_copy(row.pair, kind, row.state, row.behind)
+        is_outdated = is_copy_outdated(work, row)
         if not (is_outdated or history.is_shown_as_canceled(kind, row.pair)):
             continue
         decision = served_visibility(work, row, viewer=viewer)

@@ -15,6 +15,7 @@ from medmost.features.daily_work.tasks.grouping import TaskGroups
 from medmost.features.daily_work.tasks.schemas import TaskCounts
 from medmost.store.records import outdated_copies
 from medmost.store.transaction import Transaction
+from medmost.sync.pairs.forwarded_bookings import forwarded_kinds
 
 if TYPE_CHECKING:  # `medmost status` starts without importing the engine
     from medmost.sync.engine.engine import Engine
@@ -47,7 +48,13 @@ def take(tx: Transaction, engine: Engine) -> TaskSnapshot:
         # A held field delays nothing there (rule: unsent-records-are-quiet).
         if not (task.key.cause in ("drift", "labels") and task.key.kind in unsent_kinds)
     ]
-    outdated = outdated_copies.count(tx, personal_kinds, now, is_reachable=engine.reachable[Side.GOSUSLUGI])
+    outdated = outdated_copies.count(
+        tx,
+        personal_kinds,
+        now,
+        is_reachable=engine.reachable[Side.GOSUSLUGI],
+        forwarded_kinds=forwarded_kinds(engine.context),
+    )
     item_count = outdated + sum(group.size for task in tasks for group in task.groups)
     expires_at = now + min(item_count // ITEMS_PER_SECOND, MAX_AGE_SECONDS)
     snapshot = TaskSnapshot(tasks, grouping.counts(tx, tasks, now, outdated), now, expires_at)

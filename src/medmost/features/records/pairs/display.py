@@ -9,7 +9,7 @@ from medmost.app import App
 from medmost.domain.reasons import Reason, reasons_of
 from medmost.domain.record import Pair, Side
 from medmost.domain.states import DeliveryState, PairState, Presence
-from medmost.domain.visibility import has_delivered_source, shows_outdated_copy, shows_wrong_copy
+from medmost.domain.visibility import has_delivered_source, shows_wrong_copy
 from medmost.domain.wait_reasons import WaitReason, explain
 from medmost.features.records.pairs import store
 from medmost.features.records.pairs.error_texts import failure_text
@@ -24,6 +24,7 @@ from medmost.store.records.deliveries import Delivery
 from medmost.store.records.pairs import PairRow
 from medmost.store.records.visible_records import VisibleRecords
 from medmost.store.transaction import Transaction
+from medmost.sync.pairs.forwarded_bookings import is_copy_outdated
 from medmost.sync.pairs.trial_holds import counts_as_in_sync
 from medmost.sync.pairs.working_set import WorkingSet
 from medmost.sync.rereads.patient_links import personal_kinds
@@ -71,7 +72,7 @@ def on_display(app: App, work: WorkingSet, row: PairRow, finding: StoredFinding 
         return "yes"
     # Without a consent, medmost does not follow every change, so it cannot vouch for the copy.
     is_unknown = row.state == PairState.NO_CONSENT and not has_delivered_source(pair)
-    is_outdated = shows_outdated_copy(pair, app.context.kind_for(pair), row.state, row.behind)
+    is_outdated = is_copy_outdated(work, row)
     return "previous" if is_outdated or is_unknown else "yes"
 
 

@@ -62,6 +62,7 @@ from medmost.store.records.conflicts import get_open
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.authorization import visibility_of
+from medmost.sync.pairs.forwarded_bookings import forwarded_kinds
 from medmost.sync.pairs.planning import plan_pair
 from medmost.sync.pairs.working_set import WorkingSet
 from medmost.sync.waits.postpone import PARENT_REASON_PREFIX
@@ -91,6 +92,7 @@ async def list_pairs(app: App, request: ListPairs) -> list[PairSummary]:
                 app.context.clock.now(),
                 record_filter,
                 is_reachable=app.engine.reachable[Side.GOSUSLUGI],
+                forwarded_kinds=forwarded_kinds(app.context),
                 after=after,
                 limit=limit,
             )

@@ -11,8 +11,11 @@ import pytest
 from medmost.config.settings import GateSettings
 from medmost.domain.errors import Transient
 from medmost.domain.record import Side
+from medmost.features.daily_work.tasks import snapshot
 from medmost.features.rollout.stages import gate
 from medmost.store.controls import stages
+from medmost.sync.pairs.forwarded_bookings import is_copy_outdated
+from medmost.sync.pairs.working_set import WorkingSet
 from medmost.systems.http.transport import HttpResponse
 from medmost.systems.soap.envelope import CONTENT_TYPES, IncomingCall, build_envelope, read_message
 from support.fakes.fer_hub import (
@@ -216,6 +219,18 @@ async def test_forwarded_bookings_are_compared_with_the_clinics_entries(tmp_path
         assert len(env.emias.written("visit")) == 0
 
 
+async def outdated_copies(env):
+    """Return the count in `status`, and what the patient's and the citizen's pages say of the only visit."""
+
+    def read(tx):
+        ids = [id_ for (id_,) in tx.execute("SELECT id FROM pair WHERE kind = 'visit'")]
+        (row,) = env.context.load_pairs(tx, ids).values()
+        count = snapshot.take(tx, env.engine).counts.outdated_copies
+        return count, is_copy_outdated(WorkingSet(tx, env.context), row)
+
+    return await env.database.read(read)
+
+
 async def test_forwarded_booking_needs_no_review(tmp_path):
     async with booking_env(tmp_path) as (env, default_hub):
         await env.link(ANNA)
@@ -235,6 +250,7 @@ async def test_forwarded_booking_needs_no_review(tmp_path):
         env.emias.edit("visit", ref, **record("visit", **visit, status="cancelled"))
         await env.synchronize()
         assert (len(await staff.comparisons("equal")), await staff.comparisons("waiting")) == (1, [])
+        assert await outdated_copies(env) == (0, False)
         await staff.record_audit("visit", {"emias": ref})
         assert [item.holds for item in (await staff.gate("visit")).conditions if item.name == "audit"] == [
             True
@@ -256,6 +272,7 @@ async def test_clinics_change_to_a_booking_by_medmost_is_compared(tmp_path):
         staff.change(Side.EMIAS, "visit", ref, status="cancelled")
         await env.synchronize()
         assert [item.operation for item in await staff.comparisons("waiting")] == ["update"]
+        assert await outdated_copies(env) == (1, True)
 
 
 async def test_reading_the_lists_from_the_start_does_not_stop_bookings(tmp_path: Path) -> None:

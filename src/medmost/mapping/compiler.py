@@ -322,7 +322,7 @@ def _format_of(form: str, words: bool | None, empty: str | None, partial_dates: 
     lens = LENSES[form]
     if partial_dates and lens.canon == "date":
         lens = with_partial_dates(lens, dotted=form == "date DD.MM.YYYY")
-    if words:
+    if words and lens.writes:
         lens = with_text(lens)
     return lens if empty is None else with_empty(lens, empty)
 

@@ -12,13 +12,14 @@ import re
 from collections.abc import Callable
 from datetime import datetime
 from decimal import Decimal
+from functools import partial
 from typing import Any
 
 import msgspec
 
 from medmost.domain.values import normalize
 from medmost.domain.values.moscow_time import MOSCOW
-from medmost.mapping import dates
+from medmost.mapping import dates, ranges
 from medmost.mapping.cache import MemoDict
 from medmost.mapping.value_errors import BadValue
 from medmost.translation import Message, verbatim
@@ -428,6 +429,16 @@ LENSES: dict[str, Lens] = {
     "whole text": _lens("whole", parse_integer, str, _("integer as a string")),
     "number": _lens("decimal", read_decimal, write_number, _("number")),
     "number comma": _lens("decimal", read_decimal, write_comma, _("number with a decimal comma")),
+    **{
+        name: Lens(
+            canon="decimal",
+            read=partial(ranges.read_bound, index),
+            write=unchanged,
+            description=_("a bound of a text such as 120-150; any other text is added to the conclusion"),
+            writes=False,
+        )
+        for index, name in enumerate(ranges.FORMATS.values())
+    },
     "boolean": _lens("boolean", read_boolean, unchanged, verbatim("true / false")),
     "Да/Нет": _lens("boolean", read_yes_no, write_yes_no, verbatim("Да / Нет")),
     "Y/N": _lens("boolean", *_flag("Y", "N"), verbatim("Y / N")),

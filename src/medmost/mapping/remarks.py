@@ -16,6 +16,7 @@ from medmost.domain.findings import STATED, Statement
 from medmost.domain.record import Doc, Fields, Findings, Reading, Side
 from medmost.domain.summaries import CANCELLED, STATUS
 from medmost.domain.values import path_writer, paths
+from medmost.mapping import ranges
 from medmost.mapping.language import FieldRule, KindRule, RowField
 
 _WORDED_BY_CONNECTOR: Final = frozenset({STATED, "findings"})  # release 0.5.0 stored the second one
@@ -32,6 +33,14 @@ class _Column(NamedTuple):
     column: RowField
     rows_at: tuple[str, ...]
     cells: list[path_writer.Keys]
+    is_range: bool
+
+    def remark_on(self, wire_row: Doc) -> str | None:
+        values = [path_writer.value_at(wire_row, keys) for keys in self.cells]
+        if not self.is_range:
+            return self.column.remarks.get(str(next(filter(None, values), "")).strip())
+        text = next(filter(None, map(ranges.other_text, values)), None)
+        return text and marks.RANGE + text
 
 
 class _Remark(NamedTuple):
@@ -57,10 +66,11 @@ class Remarks:
             field.name for field in rule.fields if field.location(side) and field.location(side.other)
         }
         self._columns = [
-            _Column(field, column, tuple(rows.at.split(".")), _keys_of(cell.at, *cell.also))
+            _Column(field, column, tuple(rows.at.split(".")), _keys_of(cell.at, *cell.also), is_range)
             for field in (rule.fields if side is rule.source else ())
             for column in (field.rows if field.remarks_in in delivered else ())
-            if column.remarks and (rows := field.location(side)) and (cell := column.location(side))
+            if (rows := field.location(side)) and (cell := column.location(side))
+            if (is_range := cell.form in ranges.FORMATS.values()) or column.remarks
         ]
         self.has_marks = side is rule.source and rule.kind == marks.RESULT and marks.CONCLUSION in delivered
         self._names_specimen = self.has_marks and "specimen" not in delivered
@@ -102,8 +112,7 @@ class Remarks:
             if not isinstance(wire_rows, list) or len(fields[column.field.name]) != len(wire_rows):
                 continue
             for position, wire_row in enumerate(wire_rows):
-                code = next(filter(None, (path_writer.value_at(wire_row, keys) for keys in column.cells)), "")
-                if text := column.column.remarks.get(str(code).strip()):
+                if text := column.remark_on(wire_row):
                     remarks.append(_Remark(column, position, text))
         return remarks
 
@@ -162,7 +171,10 @@ def _with_remark_lines(fields: Fields, remarks: list[_Remark]) -> Fields:
     for remark in remarks:
         field = remark.of.field
         name = fields[field.name][remark.position][field.row_key[-1]]
-        by_target.setdefault(str(field.remarks_in), []).append(f"{name}: {remark.text}")
+        lines = by_target.setdefault(str(field.remarks_in), [])
+        line = f"{name}: {remark.text}"
+        if not (remark.of.is_range and line in lines):  # both bounds have the same remark
+            lines.append(line)
     return fields | {
         target: "\n".join(_followed_by((fields[target] or "").split("\n"), lines)).strip()
         for target, lines in by_target.items()

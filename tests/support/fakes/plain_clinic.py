@@ -37,6 +37,7 @@ class PlainClinic:
         own = {"name": "Клиника «Липа»", "oid": CLINIC_OID, "ogrn": "1027700132195", "address": "Москва"}
         doctor = {"full_name": "Зверев Артём Дмитриевич", "snils": "087-654-303 00", "position_code": 110}
         test = {"code": "1017128", "name": "Гемоглобин", "value": 131, "unit": "г/л", "norm": "120-150"}
+        test["barcode"] = "4600001"
         lists: dict[str, list[Row]] = {
             "clinics": [own],
             "patients": [CITIZEN],
@@ -67,11 +68,14 @@ class PlainClinic:
                 self.store(name, row)
 
     def store(self, name: str, row: Row) -> Row:
-        row = {"id": len(self.tables[name]) + 1} | row | {"updated_at": datetime.now(UTC).isoformat()}
+        row = {"id": len(self.tables[name]) + 1} | row | {"updated_at": self.saved_at(name, row)}
         if name == "appointments":
             row |= {key: self.tables["slots"][row["slot_id"]][key] for key in ("doctor_id", "start")}
         self.tables[name][row["id"]] = row
         return row
+
+    def saved_at(self, _name: str, _row: Row) -> str:
+        return datetime.now(UTC).isoformat()
 
     def page(self, name: str, /, **filters: str) -> Row:
         rows = [
@@ -112,6 +116,25 @@ class PlainClinic:
             )
         self.store("slots", self.tables["slots"][visit["slot_id"]] | {"is_free": bool(ref)})
         return web.Response(status=204) if ref else web.json_response(visit, status=201)
+
+
+class OwnCodesClinic(PlainClinic):
+    """A clinic with departments, its own test codes, no codes of positions and times in whole seconds."""
+
+    def __init__(self, citizen_file: Path) -> None:
+        super().__init__(citizen_file)
+        self.tables["departments"] = self.tables.pop("clinics")
+        doctor, result = self.tables["doctors"][1], self.tables["lab-results"][1]
+        for row in (doctor, result):
+            row["department_id"] = row.pop("clinic_id")
+        doctor["position"] = "Врач-терапевт"
+        del doctor["position_code"], result["tests"][0]["barcode"]
+        result["tests"][0]["code"] = "HGB"
+
+    def saved_at(self, name: str, row: Row) -> str:
+        """A visit is always canceled in the second of its booking."""
+        now = datetime.now(UTC).isoformat(timespec="seconds")
+        return row.get("updated_at", now) if name == "appointments" else now
 
 
 def _error(status: int, code: str) -> web.Response:

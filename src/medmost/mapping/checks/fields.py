@@ -9,6 +9,7 @@ from medmost.domain.errors import Fatal
 from medmost.domain.kinds import Style
 from medmost.domain.record import BOTH, Side
 from medmost.domain.values import normalize
+from medmost.mapping import ranges
 from medmost.mapping.checks.errors import RuleErrors
 from medmost.mapping.checks.homoglyphs import check_homoglyphs
 from medmost.mapping.compiler import lens_of
@@ -139,7 +140,10 @@ def _describe_mismatch(canons: set[str]) -> Message:
 def _check_formats(errors: RuleErrors, field: RowField, side: Side, where: str) -> Iterator[Fatal]:
     location = field.location(side)
     assert location is not None
-    yield from _check_format(errors, field, location.form, f"{where}.as", writes=location.writes)
+    # A row cannot have `writes: false`, but nothing is written to a source.
+    is_only_read = location.form in ranges.FORMATS.values() and errors.rule.source is side
+    writes = location.writes and not is_only_read
+    yield from _check_format(errors, field, location.form, f"{where}.as", writes=writes)
     for index, copy in enumerate(location.copies):
         at = f"{where}.copies[{index}]"
         if copy.form is None or copy.form == location.form:

@@ -8,6 +8,7 @@ from medmost.domain.errors import Fatal
 from medmost.domain.record import Side
 from medmost.domain.values import paths
 from medmost.domain.values.path_writer import Keys, keys_of, overlaps
+from medmost.mapping import ranges
 from medmost.mapping.checks.errors import RuleErrors
 from medmost.mapping.checks.homoglyphs import check_homoglyphs
 from medmost.mapping.language import FieldRule, Place, RowField
@@ -25,7 +26,8 @@ def check_paths(errors: RuleErrors, fields: Sequence[RowField], side: Side, wher
         if location is None:
             continue
         for text in _all_paths(location):
-            yield from _check_path(errors, text, field, at, taken)
+            shares_path = location.form == ranges.FORMATS["high"]  # with the lower bound
+            yield from _check_path(errors, text, field, at, {} if shares_path else taken)
         if isinstance(field, FieldRule):
             yield from _direction(errors, field, location, side, at)
             yield from check_paths(errors, field.rows, side, f"{where}[{index}].rows")

@@ -13,6 +13,7 @@ from typing import Any, Literal
 import msgspec
 
 from medmost.domain.record import Doc, Side
+from medmost.mapping import ranges
 from medmost.mapping.compiler import lens_of
 from medmost.mapping.drift.profile import NULL, LearnedSchema
 from medmost.mapping.formats import LENSES, Lens
@@ -224,7 +225,8 @@ def formats_for(field: RowField, side: Side, wire: Any) -> tuple[str, ...]:
     lens = lens_of(field, side)
     if lens is None or field.codes:
         return ()
-    return tuple(name for name, other in LENSES.items() if other.canon == lens.canon and reads(other, wire))
+    fitting = (name for name, other in LENSES.items() if other.canon == lens.canon and reads(other, wire))
+    return tuple(name for name in fitting if name not in ranges.FORMATS.values())
 
 
 def source_paths(field: RowField, side: Side) -> tuple[str, ...]:

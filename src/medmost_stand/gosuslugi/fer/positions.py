@@ -20,5 +20,5 @@ code,gosuslugi,emias,title,min_age,max_age,sex
 """
 """The crosswalk from EMIAS specialties to positions, which `--write-config` also gives to medmost."""
 _ROWS = list(csv.DictReader(POSITIONS_CSV.splitlines()))
-POSITION_NAMES = {row["code"]: row["title"] for row in _ROWS}
+POSITION_NAMES = {"109": "Врач-терапевт"} | {row["code"]: row["title"] for row in _ROWS}
 POSITION_BY_SPECIALTY = {specialty: row["code"] for row in _ROWS for specialty in row["emias"].split("|")}

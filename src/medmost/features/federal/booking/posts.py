@@ -102,8 +102,9 @@ class Posts:
         return not (specialty.system.startswith(NSI) and built_in is not None and built_in.id == listed.id)
 
     def official(self, specialty: Specialty) -> Post | None:
-        """Return the position by the official codes. The table's row for it overrides its name and limits.
+        """Return the position by the official codes or, without any code, by its exact official title.
 
+        The table's row for it overrides its name and limits.
         A doctor can hold several positions, so the schedule's specialty takes precedence.
         """
         posts, by_specialty = _official_posts()
@@ -113,6 +114,8 @@ class Posts:
             fitting = by_specialty.get(stated[0], [])
             held = ([code for code in fitting if code in held] or fitting)[:1]
         post = posts.get(held[0]) if len(held) == 1 else None
+        if not specialty.codings:
+            post = _posts_by_title().get(_plain_title(specialty.label))
         return post and self._by_id.get(post.id, post)
 
     def id_of(self, key: str) -> str:
@@ -153,6 +156,16 @@ def _official_posts() -> tuple[dict[str, Post], dict[str, list[str]]]:
         for specialty in table.cell(line, "specialties").split("|"):
             by_specialty.setdefault(specialty, []).append(code)
     return posts, by_specialty
+
+
+@cache
+def _posts_by_title() -> dict[str, Post]:
+    return {_plain_title(post.name): post for post in _official_posts()[0].values()}
+
+
+def _plain_title(title: str) -> str:
+    """Return a title without case, punctuation and a leading «врач»."""
+    return re.sub(r"\W", "", title.casefold()).removeprefix("врач")
 
 
 def read_posts(kinds: Path | None) -> tuple[Posts, list[Message]]:

@@ -8,15 +8,17 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Any, Final
 
+from medmost.domain.marks import ROWS
 from medmost.domain.record import Doc, Side
 from medmost.features.federal.booking.posts import load_posts
 from medmost.features.federal.documents.drafts import with_doctor_names
-from medmost.features.rollout.mappings.members import members_of
+from medmost.features.rollout.mappings.members import members_of, rows_in
 from medmost.features.setup.checks.bookable import unlisted_specialties
 from medmost.features.setup.checks.connectivity import MAX_INVALID_FRACTION
 from medmost.features.setup.connect.draft.marked_yaml import UNKNOWN, inline_yaml
 from medmost.features.setup.connect.draft.vocabulary import named
 from medmost.features.setup.connect.schemas import Step
+from medmost.mapping import ranges
 from medmost.mapping.clinical_parts import ADDED, ROOT, UNMAPPED
 from medmost.mapping.compiler import KindMapping
 from medmost.mapping.drift.classify import formats_for
@@ -91,7 +93,11 @@ class Readiness:
             for (field, why), values in found.items()
         ]
         unmapped = [field for field, why in found if why == UNMAPPED]
-        lines = [*self._ignoring(unmapped)]
+        range_path = self._range_among(unmapped)
+        lines = [*self._ignoring([path for path in unmapped if path != range_path])]
+        for name, form in ranges.FORMATS.items() if range_path else ():
+            place = {"at": range_path.partition("[].")[2], "as": form}
+            lines.append(_field_line(f"{ROWS}[].{name}", {SIDE.value: place}))
         for (field, why), values in found.items():
             lines += [] if why == UNMAPPED else self._correction(field, why, values)
         invalid = sum(bool(reading.errors) for reading in self._readings)
@@ -99,6 +105,18 @@ class Readiness:
         return self._step(
             _("the records are valid"), reasons, lines and [self._overlay, *lines], counts=counts
         )
+
+    def _range_among(self, unmapped: Sequence[str]) -> str:
+        """Return the path of a row's member that has texts such as 120-150, if no row has a bound."""
+        rows = [row for reading in self._readings for row in reading.fields.get(ROWS) or ()]
+        if not rows or any(row.get(name) for row in rows for name in ranges.FORMATS):
+            return ""
+        members = members_of(self._docs)
+        for path in unmapped:
+            parent, __, member = path.partition("[].")
+            if any(ranges.bounds_of(row.get(member)) for row in rows_in(members.get(parent, ()))):
+                return path
+        return ""
 
     def _ignoring(self, paths: Sequence[str]) -> Iterator[str]:
         """Yield `clinical_parts` with these members ignored too. It replaces the line of a draft."""

@@ -105,7 +105,7 @@ def test_table_is_read_in_common_spreadsheet_formats(tmp_path: Path, content: st
                 "passport": sample_responses(POSTS)["passport"] | {"rowsCount": 553},
                 "data": sample_responses(POSTS)["data"],
             },
-            "5 of 553 rows",
+            "6 of 553 rows",
         ),
     ],
 )

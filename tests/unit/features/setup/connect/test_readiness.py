@@ -113,8 +113,77 @@ def test_doctor_is_offered_by_position_instead_of_a_local_specialty_code(tmp_pat
     fields = mapping_of(tmp_path, "schedule").read(Side.EMIAS, doctor).fields
     assert load_posts().id_of(specialty_key(fields)) == "110"
     assert _doctor_names(fields) == ["Зверев", "Артём", "Дмитриевич"]
-    (step,) = failures(tmp_path, "schedule", doctor | {"position_code": None})
-    assert step.lines[-1] == ",,Терапевт,Терапевт,,,"
+    assert failures(tmp_path, "schedule", doctor | {"position_code": None}) == []
+    (step,) = failures(tmp_path, "schedule", doctor | {"position_code": None, "specialty": "Терапия"})
+    assert step.lines[-1] == ",,Терапия,Терапия,,,"
+
+
+@pytest.mark.parametrize(
+    ("key", "post"),
+    [
+        ("Терапевт", "109"),
+        ("врач - терапевт участковый", "110"),
+        ("Детский кардиолог", "25"),
+        ("Стоматолог-терапевт", "103"),
+        ("Хирург (детский)", ""),
+        ("Врач", ""),
+        ("Терапевт\trole|116", ""),
+    ],
+)
+def test_specialty_without_a_code_needs_an_exact_official_title(key: str, post: str) -> None:
+    assert load_posts().id_of(key) == post
+
+
+def result_with(result: Row, *norms: object) -> Row:
+    added = {"patient": CITIZEN["policy_number"], "clinic": CLINIC_OID, "category": "LAB"}
+    return result | {"medmost": added, "tests": [result["tests"][0] | {"norm": norm} for norm in norms]}
+
+
+@pytest.mark.parametrize(
+    ("norm", "bounds", "remark"),
+    [
+        ("120-150", ("120", "150"), None),
+        ("3,50 – 5,0", ("3.50", "5.0"), None),
+        ("-2-3", ("-2", "3"), None),
+        ("—", (None, None), None),
+        (None, (None, None), None),
+        *((text, (None, None), str(text)) for text in ("<5", "150-120", "м: 1-2; ж: 3-4", "1-2 г/л", 0)),
+    ],
+)
+def test_range_in_one_text_becomes_bounds_or_is_quoted(tmp_path: Path, norm, bounds, remark) -> None:
+    result = result_with(drafted(tmp_path)["lab-results"], norm)
+    reading = mapping_of(tmp_path, "result").read(Side.EMIAS, result)
+    (row,) = reading.fields["observations"]
+    assert (row["low"], row["high"]) == bounds
+    assert reading.fields["conclusion"] == (remark and f"Гемоглобин: референсные значения: {remark}")
+    assert [problem.field for problem in reading.errors] == ["tests[0].barcode"]
+
+
+def test_range_under_an_unknown_name_gets_its_lines(tmp_path: Path) -> None:
+    tests = [{"code": "1017128", "name": "Гемоглобин", "value": 131, "limits": "120-150"}]
+    result = result_with(drafted(tmp_path, lab_results={"tests": tests})["lab-results"]) | {"tests": tests}
+    __, low, high = failures(tmp_path, "result", result)[0].lines
+    overlay = tmp_path / "systems/emias/kinds/result.yaml"
+    replace_in(overlay, " +- {name: low", low)
+    replace_in(overlay, " +- {name: high", high)
+    reading = mapping_of(tmp_path, "result").read(Side.EMIAS, result)
+    assert (reading.errors, reading.fields["observations"][0]["high"]) == ((), "150")
+
+
+@pytest.mark.parametrize(
+    ("lists", "target"),
+    [({"departments": 2}, "departments"), ({"clinics": 2}, "TODO"), ({"clinics": 1, "departments": 2}, None)],
+)
+def test_department_is_never_taken_for_a_clinic_with_its_id(tmp_path: Path, lists, target) -> None:
+    tables = PlainClinic().tables
+    for name, count in lists.items():
+        (tmp_path / f"{name}.json").write_text(json.dumps([tables["clinics"][1]] * count))
+    result = {key.replace("clinic", "department"): value for key, value in tables["lab-results"][1].items()}
+    (tmp_path / "lab-results.json").write_text(json.dumps([result]))
+    write_draft([tmp_path], tmp_path, "emias", "en")
+    system = (tmp_path / "systems/emias.yaml").read_text()
+    assert re.findall(r"id: department_id, of: (\w+)", system) == ([target] if target else [])
+    assert "department_id]" in (tmp_path / "systems/emias/kinds/result.yaml").read_text()
 
 
 def test_organization_without_a_closing_date_lacks_no_field(tmp_path: Path) -> None:

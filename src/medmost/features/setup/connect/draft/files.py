@@ -20,6 +20,7 @@ from medmost.features.setup.connect.draft.relations import (
     doctor_matches,
     draft_depends,
     draft_ids,
+    reference_in,
     separate_doctors,
     slot_copies,
     status_signs,
@@ -107,7 +108,7 @@ def _draft_kinds(api: Api) -> tuple[dict[str, Drafted], dict[str, Any], dict[str
         ids, provided = draft_ids(kind, resource, drafted, doctors)
         patient_id = vocabulary.named(vocabulary.PATIENT_ID, resource.members) if rule.patient else None
         references = [patient_id, *(entry["id"] for entry in ids.values() if "through" not in entry)]
-        references += vocabulary.resource_types(resource.members)
+        references += [reference_in(resource, "department"), *vocabulary.resource_types(resource.members)]
         metadata = (resource.id, resource.version, resource.changed, resource.deleted, resource.origin)
         members = {
             path: values for path, values in resource.members.items() if path not in (*metadata, *references)

@@ -11,7 +11,15 @@ from medmost.features.rollout.mappings.members import Members, likely_members, p
 from medmost.features.rollout.mappings.propose_overlay import location_patch
 from medmost.features.setup.connect.draft.api_description import sampled_members
 from medmost.features.setup.connect.draft.marked_yaml import Block, Guess
-from medmost.features.setup.connect.draft.vocabulary import CODES, KINDS, RESTRICTED, bookkeeping, named
+from medmost.features.setup.connect.draft.vocabulary import (
+    CODES,
+    KINDS,
+    RANGE,
+    RESTRICTED,
+    bookkeeping,
+    named,
+)
+from medmost.mapping import ranges
 from medmost.mapping.compiler import lens_of
 from medmost.mapping.drift.classify import SchemaChange, formats_for, reads
 from medmost.mapping.formats import LENSES, Lens
@@ -58,7 +66,7 @@ def draft_overlay(
                 ]
                 own = dict.fromkeys(name.partition(".")[0] for name in (*keys, *bookkeeping(inner)))
                 parts[path] = {"ignore": [*own]} if own else {}
-                read = {*own, *likely_members(field.rows, SIDE, inner).values()}
+                read = {*own, *_row_matches(field, inner).values()}
                 unmapped_in_rows += [f"{path}[].{name}" for name in inner if name not in read]
     if "." in declared:
         parts["."] = {"ignore": [*dict.fromkeys(path.partition(".")[0] for path in ignored)]}
@@ -136,14 +144,31 @@ def _fields(
         elif isinstance(field, FieldRule) and field.rows:
             inner = sampled_members(rows_in(members[path]))
             row_key = () if is_complete else field.row_key
-            row_matches = likely_members(field.rows, SIDE, inner)
+            row_matches = _row_matches(field, inner)
             rows = list(_fields(field.rows, inner, row_matches, row_key, is_complete=is_complete))
             yield entry | {
                 SIDE.value: Guess({"at": path}, _("matched by name or format")),
                 "rows": Block(rows),
             }
+        elif field.name in ranges.FORMATS and matches.get("low") == matches.get("high"):
+            place = {"at": path, "as": ranges.FORMATS[field.name]}
+            yield Guess(entry | {SIDE.value: place}, _("matched by name or format"))
         else:
             yield _matched(field, path, members.get(path, []))
+
+
+def _row_matches(field: FieldRule, members: Members) -> dict[str, str]:
+    """Return the path of each field of a row. Both bounds of a reference range can be in one text."""
+    matches = likely_members(field.rows, SIDE, members)
+    if ranges.FORMATS.keys() <= {row.name for row in field.rows} - matches.keys():
+        texts = [
+            path
+            for path, values in members.items()
+            if path not in matches.values() and (not values or any(map(ranges.bounds_of, values)))
+        ]
+        if path := named(RANGE, texts):
+            matches |= dict.fromkeys(ranges.FORMATS, path)
+    return matches
 
 
 def _matched(field: RowField, path: str, values: list[Any]) -> Any:

@@ -15,6 +15,7 @@ from medmost.features.setup.connect.draft.marked_yaml import UNKNOWN
 from medmost.features.setup.connect.draft.system_keys import (
     Resource,
     find_resource,
+    lists_departments,
     lists_doctors,
     records_in,
 )
@@ -24,6 +25,7 @@ _REFERENCES: Final = {
     "slot": ("slot", "(time)?slot"),
     "doctor": ("schedule", "doctor practitioner physician schedule"),
     "clinic": ("organization", "clinic organi[sz]ation lpu facility hospital"),
+    "department": ("organization", "department branch"),
 }
 """The kind that each reference leads to, and the names of its member."""
 _DOCTOR_FIELDS: Final = {
@@ -34,8 +36,6 @@ _DOCTOR_FIELDS: Final = {
     "speciality_name": "speciali?ty(name)?",
     POST: "(doctor)?(position|post)(code|nsi|nsicode)? nsi(position|post)(code)?",
 }
-_POST_TITLE: Final = "post_title"
-"""The position of a doctor as a title, which a document accepts but a schedule does not."""
 _STATUS_FLAGS: Final = {
     "slot": (("(is)?(booked|busy|taken)", "busy", "free"), ("(is)?(free|available)", "free", "busy")),
     "policy": (("(is)?active", "active", "closed"),),
@@ -51,7 +51,7 @@ class Drafted(NamedTuple):
 
 
 def reference_in(resource: Resource, name: str) -> str | None:
-    """Return the member with the ID of a slot, a doctor or a clinic."""
+    """Return the member with the ID of a slot, a doctor, a clinic or a department."""
     words = _REFERENCES[name][1].split()
     patterns = [*(f"{word}(id|uu?id|guid)?" for word in words), *map(names.RELATIONSHIP.format, words)]
     return named(" ".join(patterns), resource.members)
@@ -76,7 +76,7 @@ def separate_doctors(api: Api) -> Drafted | None:
         return None
     matches = doctor_matches(doctors)
     if POST not in matches and (title := named(_DOCTOR_FIELDS[POST], doctors.members)):
-        matches = {"speciality_name": title, _POST_TITLE: title} | matches
+        matches = {"speciality_name": title} | matches
     return Drafted(doctors, matches)
 
 
@@ -102,9 +102,13 @@ def draft_ids(
     }
     for name in references.get(kind, ("clinic",)):
         target = drafted.get(_REFERENCES[name][0])
-        found = [
-            (through, path) for through, source in sources.items() if (path := reference_in(source, name))
-        ]
+        found = _references_in(sources, name)
+        is_other_list = False
+        if name == "clinic" and target and not found:
+            # A department's ID must not be taken for a clinic's. The only clinic needs no reference.
+            is_other_list = not lists_departments(target.resource.listing)
+            if not is_other_list or (len(target.resource.rows) > 1 and kind != POLICY):
+                found = _references_in(sources, "department")
         if name == "doctor" and doctors and found and "schedule" not in found[0][1].casefold():
             target = doctors
         if target is None or not found or kind in ("organization", "slot"):
@@ -114,7 +118,7 @@ def draft_ids(
             continue
         entry: dict[str, Any] = ({"through": through} if through else {}) | {
             "id": path,
-            "of": target.resource.name,
+            "of": UNKNOWN if is_other_list else target.resource.name,
         }
         sources[name] = target.resource
         if name == "slot":
@@ -124,8 +128,8 @@ def draft_ids(
             entry |= {"match": [member for member in shown if member != "end"]} if shown else {}
             fields |= {field: f"medmost.slot.{member}" for member, field in shown.items()}
         elif name == "doctor" and kind == "result":
-            entry["shows"] = _signer_paths(target.matches) or UNKNOWN
-            fields |= {f"doctor_{part}": f"medmost.doctor.{part}" for part in _signer_paths(target.matches)}
+            entry["shows"] = _signer_paths(target) or UNKNOWN
+            fields |= {f"doctor_{part}": f"medmost.doctor.{part}" for part in _signer_paths(target)}
         elif name == "doctor" and kind == "schedule":
             shown = {
                 field.removeprefix("doctor_"): field for field in _DOCTOR_FIELDS if field in target.matches
@@ -148,13 +152,19 @@ def draft_ids(
     return ids, fields
 
 
-def _signer_paths(matches: dict[str, str]) -> dict[str, str]:
+def _references_in(sources: dict[str | None, Resource], name: str) -> list[tuple[str | None, str]]:
+    return [(through, path) for through, source in sources.items() if (path := reference_in(source, name))]
+
+
+def _signer_paths(doctors: Drafted) -> dict[str, str]:
     """Return the paths of the values that a document needs in a doctor's record."""
+    matches = doctors.matches
     paths = {
         name.removeprefix("doctor_"): path for name, path in matches.items() if name.startswith("doctor_")
     }
-    if _POST_TITLE in matches:
-        paths["post"] = matches[_POST_TITLE]
+    # A document accepts the title of a position, but a schedule does not.
+    if POST not in matches and (title := named(_DOCTOR_FIELDS[POST], doctors.resource.members)):
+        paths["post"] = title
     if "last_name" in paths and "first_name" not in paths:
         paths["name"] = paths.pop("last_name")
     return paths

@@ -30,6 +30,10 @@ def lists_doctors(endpoint: Endpoint) -> bool:
     return named(names.DOCTORS, [collection_of(endpoint.path) or ""]) is not None
 
 
+def lists_departments(endpoint: Endpoint) -> bool:
+    return named(names.DEPARTMENTS, [collection_of(endpoint.path) or ""]) is not None
+
+
 class Resource:
     """A list endpoint, its records and the other endpoints of its collection."""
 
@@ -41,6 +45,7 @@ class Resource:
         saved = [
             each for each in api.endpoints if each.is_saved and kind_named(each.path) == kind_named(self.name)
         ]
+        saved = [each for each in saved if lists_departments(listing) or not lists_departments(each)]
         if len({lists_doctors(each) for each in saved}) > 1:
             saved = [each for each in saved if lists_doctors(each) == lists_doctors(listing)]
         self.rows = rows + [

@@ -10,9 +10,11 @@ from medmost.features.rollout.mappings.members import ANY_KEY, plain_name
 
 DOCTORS: Final = "doctors? practitioners? physicians?"
 """The names of a list of doctors. It stands for the schedules unless the API has both."""
+DEPARTMENTS: Final = "departments? branch(es)?"
+"""The names of a list of a clinic's parts. It stands for the clinics unless the API has both."""
 KINDS: Final = {
     "organization": "(medical)?organi[sz]ations? clinics? lpus? facilit(y|ies) hospitals? "
-    "offices? businesses",
+    f"offices? businesses {DEPARTMENTS}",
     "policy": "patients? polic(y|ies) persons? people insured (patient)?cards? clients? customers?",
     "schedule": f"schedules? timetables? {DOCTORS}",
     "slot": "(time)?slots?",
@@ -70,6 +72,8 @@ CODES: Final = {
 }
 RESTRICTED: Final = "(is)?(confidential|restricted|sensitive)"
 """The names of a flag that keeps a record from the patient."""
+RANGE: Final = "(ref(erence)?|norm(al)?)(range|interval|values?|text)? range"
+"""The names of a reference range that is one text."""
 CANCEL: Final = re.compile(r"/cancel/?$")
 """The end of the URL of a request that cancels a record."""
 

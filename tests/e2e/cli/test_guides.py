@@ -41,7 +41,7 @@ from support.e2e.guides import (
 )
 from support.e2e.processes import simulator_process
 from support.fakes.mixed_api import RESOURCES, TOKEN, MixedApi
-from support.fakes.plain_clinic import LISTS, PlainClinic
+from support.fakes.plain_clinic import OwnCodesClinic, PlainClinic
 from support.fakes.unusual_clinics import serving
 from support.paths import ROOT
 
@@ -70,6 +70,12 @@ done
 curl -sf http://127.0.0.1:8802/stand/export/visits > visits.jsonl
 """
 """The citizen's part of step 8, which the reader does in a browser."""
+ADD_OWN_CODES = """
+medmost check > checked.txt
+grep -A 1 '^.gosuslugi.remd.codes' checked.txt | sed 's/= ""/= "1017128"/' >> live/systems.toml
+kill '%medmost run'; wait '%medmost run'
+"""
+"""The reader adds the lines that `check` prints, and stops the service for its restart."""
 REPLACE_KEYS = """
 import pathlib, sys, yaml
 file = pathlib.Path(sys.argv[1])
@@ -107,6 +113,7 @@ def test_going_live_takes_at_most_20_commands_and_two_edits(lang: str, *, rest: 
     assert names[:2] == (["system", "init"] if rest else ["init", "access"])
     assert "--route federal" in commands[names.index("init")]
     assert names.index("access") < names.index("backup") < names.index("stage") < names.index("audit")
+    assert names.index("link") < names.index("check")  # only a linked patient's documents are checked
     assert text.index("systemctl enable --now medmost") < text.index("medmost backup")
     assert re.findall(r"`medmost [a-z][^`]*`", text) == []  # these would escape the count
     assert len(re.findall(r"```(?:toml|yaml|csv)", text)) <= 2
@@ -189,20 +196,22 @@ async def test_rehearsal_connects_a_rest_api_that_lacks_data_types(tmp_path: Pat
     assert {kind: channel for kind, channel in channels.items() if channel != "none"} == {"result": "remd"}
 
 
-@pytest.mark.timeout(600)
-async def test_rest_clinic_goes_live_from_saved_lists_with_two_edits(tmp_path: Path) -> None:
-    """The guide's example edits the system file, and `system try` prints the other edit."""
+async def walk_rest_clinic(tmp_path: Path, clinic: PlainClinic, *, has_own_codes: bool) -> None:
+    """The guide's example edits the system file, and `system try` or `check` prints the other edit."""
     (start, configure, serve), *steps = rehearsal_steps()
     draft, init, try_, confirm = shell_blocks(
         "".join(step.partition("\n### ")[2] for step in walk_steps(rest=True))
     )
     (example,) = re.findall(r"```yaml\n(.*?)```", "".join(walk_steps(rest=True)), re.DOTALL)
     (tmp_path / "example.yaml").write_text(example)
-    clinic = PlainClinic(tmp_path / "stand/citizen.toml")
+    edit_fields = f"""
+        {try_.strip()} > ../tried.txt && exit 9
+        grep ^clinical_parts ../tried.txt | replace_keys systems/clinic/kinds/result.yaml
+    """
     async with serving(clinic) as url:
         script = f"""
         {start.replace(" --few-faults", " --only gosuslugi --few-faults")}
-        for name in {" ".join(LISTS)}; do
+        for name in {" ".join(clinic.tables)}; do
           curl -sf -H 'Authorization: Bearer {TOKEN}' {url}/$name > $name.json
         done
         {draft.replace("openapi.yaml", "*.json")}
@@ -211,19 +220,32 @@ async def test_rest_clinic_goes_live_from_saved_lists_with_two_edits(tmp_path: P
         {init.replace("/etc/medmost", "live")}
         {configure.splitlines()[1]} --set emias.base_url={url} --set emias.client_secret={TOKEN}
         cd live
-        {try_.strip()} > ../tried.txt && exit 9
-        grep ^clinical_parts ../tried.txt | replace_keys systems/clinic/kinds/result.yaml
+        {"" if has_own_codes else edit_fields}
         {try_}{confirm}
         cd ..
         """
         *going_live, audit = ("".join(blocks) for blocks in steps)
+        if has_own_codes:
+            going_live[2] = ADD_OWN_CODES + serve[serve.index("medmost run") :] + going_live[2]
         script += "".join(
             [serve, *going_live, BOOK_AND_CANCEL.partition("curl -sf http://127.0.0.1:8802")[0], audit]
         )
         await rehearse(script.replace("medmost migrate\n", "medmost migrate || [ $? = 1 ]\n"), tmp_path, "ru")
-    assert "tests[].norm" in (tmp_path / "tried.txt").read_text("utf-8")
+    assert "референсный интервал 120–150" in (tmp_path / "1.xml").read_text("utf-8")
     assert len(saved(tmp_path, "documents")["rows"]) == 1
     assert [visit["status"] for visit in clinic.tables["appointments"].values()] == ["active", "canceled"]
+
+
+@pytest.mark.timeout(900)
+async def test_rest_clinic_goes_live_from_saved_lists_with_two_edits(tmp_path: Path) -> None:
+    await walk_rest_clinic(tmp_path, PlainClinic(tmp_path / "stand/citizen.toml"), has_own_codes=False)
+    assert "tests[].barcode" in (tmp_path / "tried.txt").read_text("utf-8")
+
+
+@pytest.mark.timeout(900)
+async def test_rest_clinic_with_its_own_codes_goes_live_with_two_edits(tmp_path: Path) -> None:
+    await walk_rest_clinic(tmp_path, OwnCodesClinic(tmp_path / "stand/citizen.toml"), has_own_codes=True)
+    assert "Врач-терапевт" in saved(tmp_path, "booking").values()
 
 
 def rehearsed_text(name: str, lang: str = "en") -> str:
@@ -250,7 +272,7 @@ async def test_exchange_rehearsal_reaches_full_operation(
     (sync,) = re.findall(r"`(medmost sync[^`]*)`", section)
     steps = ["".join(blocks) for blocks in rehearsal_steps()]
     steps[0] = start
-    steps[3] = f"{sync} || [ $? = 1 ]\n{steps[3]}"
+    steps[2] = f"{sync} || [ $? = 1 ]\n{steps[2]}"
     steps[8] = "enter_result\n" + Path(__file__).with_name("book_last_slot.sh").read_text("utf-8")
     transcripts = {
         name: tmp_path / f"{name}.jsonl"

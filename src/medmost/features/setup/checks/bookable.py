@@ -75,7 +75,8 @@ def _check_schedules(tx: Transaction, app: App, posts: Posts) -> CheckFinding:
     now = app.context.clock.now()
     by_state = counts.by_kind(tx, "pair")
     if not by_state.keys() & {"organization", "schedule"}:
-        return general_finding(CODE, _("no schedule has been read yet, so booking is not checked"))
+        message = _("no schedule has been read yet, so booking is not checked")
+        return general_finding(CODE, message, "warning", _("repeat the check when the service has read them"))
     records = OfferedRecords(app.context)
     schedules = availability.open_schedules(tx, now)
     clinics = Clinics(app.context, posts, records).active(tx, {offer.under for offer in schedules})

@@ -56,7 +56,12 @@ def write_check_report(result: Mapping[str, Any], facts: Mapping[str, str], path
     Raises:
         Fatal: MM-CLI-FILE if the file cannot be written.
     """
-    report = {**facts, **result}
+    # A report leaves the organization, and these lines quote its records.
+    findings = [
+        finding | {"lines": []} if finding["code"] == "MM-CHECK-DOCUMENTS" else finding
+        for finding in result["findings"]
+    ]
+    report = {**facts, **result, "findings": findings}
     try:
         if path.suffix.lower() == ".json":
             path.write_bytes(orjson.dumps(report, option=orjson.OPT_INDENT_2) + b"\n")

@@ -5,6 +5,8 @@ from __future__ import annotations
 from functools import partial
 from typing import Final
 
+from msgspec.structs import replace
+
 from medmost.app import App
 from medmost.auth import store as accounts
 from medmost.domain.errors import MedmostError
@@ -52,10 +54,12 @@ async def _check_sample(app: App, kind: str) -> CheckFinding:
         )
     ]
     if not total:
-        parts = [_("no final record has been read yet, so the documents are not checked")]
+        parts = [_("no linked patient's final record has been read yet, so the documents are not checked")]
+        advice = _("link a patient who has a recent final record, and repeat the check")
     if result.lacking:
         parts.append(_("missing data: {count}").format(count=result.lacking))
-    if VIEWER.get() is None or viewer_may(Right.RECORDS):  # a reason can quote a record
+    viewer = VIEWER.get()
+    if viewer is None or viewer_may(Right.RECORDS):  # a reason can quote a record
         parts += (
             verbatim("{reason} × {count}").format(reason=Message.from_dict(lack.why), count=lack.records)
             for lack in result.lacks[:MAX_REASONS]
@@ -64,9 +68,14 @@ async def _check_sample(app: App, kind: str) -> CheckFinding:
         parts.append(_("violations of the ministry's rules: {count}").format(count=result.violating))
     parts += map(Message.from_dict, result.package_errors)
     message = verbatim("{kind}: {reason}").format(kind=title, reason=join("; ", parts))
-    if result.whole < total or result.package_errors:
-        return general_finding(DOCUMENTS, message, "warning", advice)
-    return general_finding(DOCUMENTS, message)
+    if 0 < result.whole == total and not result.package_errors:
+        return general_finding(DOCUMENTS, message)
+    # A command, whose viewer has no rights, gets the same lines from `documents check`.
+    may_see_codes = viewer is None or not viewer.rights or viewer_may(Right.RECORDS)
+    lines = result.codes.splitlines() if result.lacking and may_see_codes else []
+    if lines:
+        advice = _("add these lines to systems.toml, fill in the official codes, and restart medmost")
+    return replace(general_finding(DOCUMENTS, message, "warning", advice), lines=lines)
 
 
 def _check_doctors(tx: Transaction, app: App) -> CheckFinding:

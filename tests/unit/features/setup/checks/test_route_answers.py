@@ -5,6 +5,7 @@ from __future__ import annotations
 from types import SimpleNamespace
 
 import pytest
+from msgspec import to_builtins
 from msgspec.structs import replace
 
 from medmost.auth import store as accounts
@@ -18,9 +19,12 @@ from medmost.features.setup.checks.cli import print_findings
 from medmost.features.setup.checks.connectivity import check
 from medmost.features.setup.checks.findings import FindingsBuilder
 from medmost.features.setup.checks.merging import merge_warnings
+from medmost.features.setup.checks.report import write_check_report
 from medmost.features.setup.checks.schemas import CheckedSystems
 from medmost.features.setup.checks.sendable import check_sending
 from medmost.features.setup.checks.unnoticed_service import check_unnoticed
+from medmost.operations.rights import Right
+from medmost.operations.viewer import Viewer, viewed_by
 from medmost.store import settings
 from medmost.store.controls import stages
 from medmost.systems.settings import FerSettings, RemdSettings
@@ -103,7 +107,8 @@ async def test_incomplete_documents_and_doctors_without_an_account_are_counted(t
         await env.database.write(lambda tx: settings.delete(tx, wrong_units.SETTING))  # as after an upgrade
         results, vaccinations, doctors = await check_sending(app)
         assert await env.database.read(lambda tx: settings.setting(tx, wrong_units.SETTING)) is None
-        assert [results.severity, vaccinations.severity, doctors.severity] == ["warning", "ok", "warning"]
+        assert [results.severity, vaccinations.severity, doctors.severity] == ["warning"] * 3
+        assert vaccinations.en.endswith("the documents are not checked")
         assert "1 of the latest 2" in results.en
         assert "SNILS" in results.en
         assert doctors.en.endswith(": 1")
@@ -118,6 +123,25 @@ async def test_incomplete_documents_and_doctors_without_an_account_are_counted(t
         assert (await check_sending(app))[-1].severity == "warning"
         await env.database.write(lambda tx: accounts.add(tx, account))
         assert (await check_sending(app))[-1].severity == "ok"
+
+
+async def test_only_a_checked_document_passes_and_own_codes_get_their_lines(tmp_path):
+    async with documents.clinic(tmp_path, remd=Register().at(tmp_path)) as env:
+        app = app_of(env, tmp_path, documents.CHANNELS)
+        assert (await check_sending(app))[0].severity == "warning"
+        env.emias.put("result", documents.record("result", document_id="LAB-1"))
+        await documents.deliver(env)
+        assert (await check_sending(app))[0].severity == "ok"
+        rows = [{"code": "HGB", "name": "Гемоглобин", "value": "131"}]
+        env.emias.put("result", documents.record("result", document_id="LAB-2", observations=rows))
+        await documents.deliver(env)
+        with viewed_by(Viewer("anna", frozenset({Right.STATE}))):
+            assert (await check_sending(app))[0].lines == []
+        with viewed_by(Viewer("operator")):
+            results = (await check_sending(app))[0]
+    assert (results.severity, results.lines[1:]) == ("warning", ['"HGB" = ""  # Гемоглобин'])
+    write_check_report({"findings": [to_builtins(results)]}, {}, tmp_path / "report.json", "en")
+    assert "HGB" not in (tmp_path / "report.json").read_text("utf-8")
 
 
 async def test_final_result_without_a_category_is_counted_as_incomplete(tmp_path):

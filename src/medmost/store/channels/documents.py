@@ -138,6 +138,9 @@ _IS_LATEST_REGISTERED = (
 _PAIR_STATE = "(SELECT pair.state FROM pair WHERE pair.id = document.pair)"
 ALL_DOCUMENTS = DocumentFilter()
 _COLUMNS = "id, uid, pair, kind, edition, version, made_from, state, made_at, changed_at, patient_index, body"
+_UPDATE = (
+    "UPDATE document SET made_from = ?, state = ?, changed_at = ?, body = ?, doctor_index = ? WHERE id = ?"
+)
 _pack = msgspec.msgpack.Encoder().encode
 _unpack = msgspec.msgpack.Decoder(DocumentContents).decode
 
@@ -154,13 +157,19 @@ def add(tx: Transaction, cipher: Cipher, document: StoredDocument) -> StoredDocu
 
 def save(tx: Transaction, cipher: Cipher, document: StoredDocument) -> None:
     """Update a document's state, contents, doctor and source record version."""
+    tx.execute(_UPDATE, _updated_values(cipher, document))
+
+
+def save_if_in_state(tx: Transaction, cipher: Cipher, document: StoredDocument, state: DocumentState) -> bool:
+    """Save a document that was read in an earlier transaction. Return False if it has left that state."""
+    values = (*_updated_values(cipher, document), state)
+    return tx.execute(f"{_UPDATE} AND state || '' = ?", values).rowcount == 1
+
+
+def _updated_values(cipher: Cipher, document: StoredDocument) -> tuple[Any, ...]:
     body = cipher.encrypt(TABLE, document.id, document.patient, zlib.compress(_pack(document.contents)))
     doctor = doctor_index(cipher, document.contents.doctor)
-    tx.execute(
-        "UPDATE document SET made_from = ?, state = ?, changed_at = ?, body = ?, doctor_index = ? "
-        "WHERE id = ?",
-        (document.made_from, document.state, document.changed_at, body, doctor, document.id),
-    )
+    return document.made_from, document.state, document.changed_at, body, doctor, document.id
 
 
 def by_id(tx: Transaction, cipher: Cipher, id_: int) -> StoredDocument | None:

@@ -22,6 +22,7 @@ from medmost.domain.wait_reasons import TEMPLATE_ERROR, WaitReason
 from medmost.features.federal.documents.cda.parse import creation_time
 from medmost.features.federal.documents.cda.times import parse_timestamp
 from medmost.features.federal.documents.drafts import Draft, DraftBuilder, missing_data_error
+from medmost.features.federal.documents.remd.outcomes import advance
 from medmost.features.federal.documents.repeated_signatures import last_taken_version, with_return_reason
 from medmost.features.federal.documents.signatures import Signature, validate_signature
 from medmost.features.federal.documents.stored_files import matching_draft, with_source
@@ -328,12 +329,9 @@ def add_organization_signature(
 ) -> StoredDocument:
     """Store the organization's signature, which makes the document ready for registration."""
     contents = msgspec.structs.replace(document.contents, by_organization=by_organization)
-    now = context.clock.now()
-    signed = msgspec.structs.replace(document, contents=contents, changed_at=now)
-    documents.save(tx, context.cipher, signed)
-    journal.append(
-        tx, context.writer, now, {"act": "document.signed", "document": document.id}, [document.pair]
-    )
+    signed = advance(tx, context, document, document.state, contents)
+    entry = {"act": "document.signed", "document": document.id}
+    journal.append(tx, context.writer, signed.changed_at, entry, [document.pair])
     return signed
 
 

@@ -211,3 +211,40 @@ async def test_file_is_not_stored_after_its_record_is_gone(tmp_path, monkeypatch
         after_planning(monkeypatch, delete)
         await deliver(env)
         assert not (await env.database.read(documents.count)).get(DocumentState.UNSIGNED)
+
+
+@pytest.mark.parametrize(("code", "state"), [("", "registered"), ("PATIENT_MPI_MISMATCH", "refused")])
+async def test_resend_does_not_undo_a_result_that_has_just_arrived(
+    tmp_path, monkeypatch, code, state
+) -> None:
+    register, clock = Register(), ManualClock()
+    register.searches, register.drops_responses = False, True
+    async with clinic(tmp_path, remd=register.at(tmp_path), clock=clock) as env:
+        register.connect(env)
+        env.emias.put("result", record("result"))
+        await deliver(env)
+        await sign_all(env, tmp_path)
+        register.drops_responses = False
+        after_planning(monkeypatch, lambda: register.work(code))
+        clock.at += 600
+        await deliver(env)
+        assert await env.database.read(documents.count) == {state: 1}
+        assert len(register.received) == 1
+        assert await env.states("result") == {"refused" if code else "level": 1}
+
+
+async def test_new_signature_of_the_organization_does_not_undo_a_registration(tmp_path, monkeypatch) -> None:
+    register, clock = Register(), ManualClock()
+    async with clinic(tmp_path, remd=register.at(tmp_path), clock=clock) as env:
+        register.connect(env)
+        env.emias.put("result", record("result"))
+        await deliver(env)
+        await sign_all(env, tmp_path)
+        ((uid, (message, _)),) = register.cards.items()
+        register.registered[uid] = await register.file(uid)
+        await register.send_result(uid, message, "SIGNATURE_VERIFICATION_ERROR", "ЭП МО не верна")
+        after_planning(monkeypatch, lambda: register.send_result(uid, message))
+        clock.at += 3601
+        await deliver(env)
+        assert await env.database.read(documents.count) == {"registered": 1}
+        assert (len(register.received), await env.states("result")) == (1, {"level": 1})

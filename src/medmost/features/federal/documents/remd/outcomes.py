@@ -13,7 +13,7 @@ import msgspec
 
 from medmost.domain.canceled_results import as_shown
 from medmost.domain.corrections import corrected_fields
-from medmost.domain.errors import Refused
+from medmost.domain.errors import Refused, Stale
 from medmost.domain.merge import changed
 from medmost.domain.record import Observation, Side
 from medmost.domain.states import DocumentState
@@ -37,6 +37,7 @@ from medmost.sync.pairs.disclosures import discloses_note, has_unreviewed_note, 
 from medmost.sync.pairs.working_set import WorkingSet
 from medmost.systems.contract import Page, Unready, Write
 from medmost.translation import Message
+from medmost.translation import gettext as _
 
 PAGE = 500
 MAX_RETURNS: Final = 2
@@ -92,7 +93,23 @@ def mark_sent(
         contents = msgspec.structs.replace(
             contents, record=write.doc, origin=origin, key=write.key, rejection=""
         )
-    return _transition(tx, context, document, DocumentState.SENT, contents)
+    return advance(tx, context, document, DocumentState.SENT, contents)
+
+
+def advance(
+    tx: Transaction,
+    context: Context,
+    document: StoredDocument,
+    state: DocumentState,
+    contents: documents.DocumentContents,
+) -> StoredDocument:
+    """Store the next step of a delivery. Raise Stale if a result has arrived since it read the document."""
+    updated = msgspec.structs.replace(
+        document, state=state, contents=contents, changed_at=context.clock.now()
+    )
+    if not documents.save_if_in_state(tx, context.cipher, updated, document.state):
+        raise Stale("MM-SYS-STALE", _("the document has changed meanwhile"))
+    return updated
 
 
 def update_write_key(tx: Transaction, context: Context, document: StoredDocument, write: Write) -> None:
@@ -131,12 +148,12 @@ def store_response(
         return StoredResponse(_transition(tx, context, current, current.state, contents), response)
     response = _reconsider(tx, current, response)
     if response.what == "registered":
-        organization, _ = organization_and_patient(current.contents.file)
+        organization = organization_and_patient(current.contents.file)[0]
         blocked_organizations.unblock_organization(tx, context, organization, current.changed_at)
         if current.state is not DocumentState.SENT:
             _delete_replacements(tx, context, current)
     elif response.what == "stopped" and isinstance(response.error, Refused):
-        organization, _ = organization_and_patient(current.contents.file)
+        organization = organization_and_patient(current.contents.file)[0]
         blocked_organizations.block_organization(
             tx, context, organization, response.error.said, current.changed_at, pair=current.pair
         )

@@ -65,7 +65,7 @@ class Documents:
             raise RuntimeError("OpenSSL has no GOST engine; run make system")
         self._systems = text.replace('signer = "openssl-gost"', signer) + (
             f'[gosuslugi.channels]\nresult = "remd"\n[gosuslugi.remd]\nurl = "{remd_url}"\n'
-            f'reply_to = "{remd_url}"\nper_minute = {UNLIMITED}\n'
+            f'reply_to = "{remd_url}"\nper_minute = {UNLIMITED}\ndefaults_confirmed = true\n'
             'client_entity_id = "5d1a6f0e-1111-4222-8333-444455556666"\n'
         )
         (self.city.folder / "systems.toml").write_text(self._systems)

@@ -190,6 +190,19 @@ def test_bookings_report_their_rate_and_the_wait_for_the_global_lock(tmp_path: P
     assert slow["confirmed_in_whole_phase"] > 0
 
 
+@pytest.mark.slow
+@pytest.mark.full
+@pytest.mark.release
+@pytest.mark.usefixtures("fresh_postgresql")  # skips the test if PostgreSQL is not installed
+def test_documents_are_signed_and_registered(tmp_path: Path) -> None:
+    file = tmp_path / "documents.json"
+    command = [sys.executable, "-m", "benchmarks.city.documents", "--documents", "5", "--json", str(file)]
+    command += ["--people", "10", "--slow", "0", "--serial", "0", "--checks", "0"]
+    subprocess.run(command, cwd=ROOT, timeout=TIMEOUT_SECONDS, check=True)
+    small = orjson.loads(file.read_bytes())["current"]["small"]
+    assert (small["documents"], small["signer_calls"], small["unsigned_percent"]) == (5, 4, 0)
+
+
 def test_rush_city_gives_each_person_an_internist_in_their_own_clinic() -> None:
     from benchmarks.city.bookings import RushPopulation  # slow to import
 

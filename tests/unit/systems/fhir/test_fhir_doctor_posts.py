@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from html import unescape
+from types import SimpleNamespace
 
 import pytest
 from msgspec.structs import replace
@@ -11,12 +12,14 @@ from tools.ports import free_port
 
 from medmost.config.settings import ConsoleSettings
 from medmost.dispatch import run
-from medmost.domain.states import DocumentState
+from medmost.domain.record import Observation, Side
+from medmost.domain.states import DocumentState, Presence
 from medmost.features.daily_work.tasks.schemas import ListTasks
 from medmost.features.federal.documents.signing_queue import retry_missing_data
 from medmost.mapping.doctor_marks import doctor_has_left
 from medmost.store.channels import documents
 from medmost.store.records import pairs
+from medmost.sync.pairs.document_doctors import has_other_employment
 from support.console.server import CONFIG, app_of, serve_console
 from support.console.users import add_accounts
 from support.documents.clinic import (
@@ -171,3 +174,12 @@ async def test_signed_document_outlasts_its_doctors_employment(tmp_path) -> None
         await restart(app, tmp_path)
         assert await rejections(app) == []
         assert await app.database.read(documents.count) == {DocumentState.SIGNED: 1}
+
+
+@pytest.mark.parametrize(("presence", "is_changed"), [(Presence.HERE, False), (Presence.GONE, True)])
+def test_departure_changes_only_a_result_without_a_copy(presence, is_changed) -> None:
+    has_left = {"resultsInterpreter": [{"extension": [{"url": "urn:medmost:has-left"}]}]}
+    read = Observation(side=Side.EMIAS, kind="result", ref="r", version=1, doc=has_left)
+    copy = SimpleNamespace(presence=presence)
+    pair = SimpleNamespace(emias=SimpleNamespace(doc={}), gosuslugi=copy, rejection=None)
+    assert has_other_employment(pair, read) == is_changed

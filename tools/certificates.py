@@ -5,6 +5,7 @@ from __future__ import annotations
 import datetime as dt
 import ipaddress
 import os
+import ssl
 from pathlib import Path
 
 from cryptography import x509
@@ -48,6 +49,13 @@ def make(folder: Path, owner: int | None = None) -> dict[str, Path]:
         if owner is not None:
             os.chown(paths[name], owner, -1)
     return paths
+
+
+def trusting(ca: Path | str, purpose: ssl.Purpose = ssl.Purpose.SERVER_AUTH) -> ssl.SSLContext:
+    """Return a context that accepts the authority. Like many private ones, it has no key usage extension."""
+    context = ssl.create_default_context(purpose, cafile=ca)
+    context.verify_flags &= ~ssl.VERIFY_X509_STRICT
+    return context
 
 
 def _issue_certificate(

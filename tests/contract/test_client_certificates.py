@@ -134,7 +134,7 @@ def test_expiry_is_a_warning_and_the_key_is_not_displayed(tmp_path: Path) -> Non
 )
 async def test_alert_is_diagnosed(tmp_path: Path, version: ssl.TLSVersion, lines: str, message: str) -> None:
     transport = create_transport(configure(tmp_path, lines).systems.emias)
-    context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH, cafile=tmp_path / "ca.pem")
+    context = certificates.trusting(tmp_path / "ca.pem", ssl.Purpose.CLIENT_AUTH)
     context.load_cert_chain(tmp_path / "both.pem")
     context.verify_mode = ssl.CERT_REQUIRED
     context.maximum_version = version

@@ -90,7 +90,7 @@ async def log_in(folder: Path, login: str, secret: str) -> tuple[dict, dict]:
         return web.json_response({"access_token": "granted"}, headers=granted)
 
     files = certificates.make(folder)
-    context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH, cafile=files["ca"])
+    context = certificates.trusting(files["ca"], ssl.Purpose.CLIENT_AUTH)
     context.load_cert_chain(files["both"])
     context.verify_mode = ssl.CERT_REQUIRED
     (folder / "systems").mkdir()

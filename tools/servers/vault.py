@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 import shutil
-import ssl
 import urllib.request
 from collections.abc import Mapping
 from fcntl import LOCK_EX, flock
@@ -84,7 +83,7 @@ def call(entry: Mapping[str, Any], method: str, path: str, body: Mapping[str, An
         {"X-Vault-Token": entry.get("token", "")},
         method=method,
     )
-    tls_handler = urllib.request.HTTPSHandler(context=ssl.create_default_context(cafile=entry["ca"]))
+    tls_handler = urllib.request.HTTPSHandler(context=certificates.trusting(entry["ca"]))
     opener = urllib.request.build_opener(urllib.request.ProxyHandler({}), tls_handler)
     with opener.open(request, timeout=30) as response:
         return json.loads(response.read() or b"null")

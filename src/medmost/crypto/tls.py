@@ -1,9 +1,12 @@
-"""TLS client contexts that verify certificates in the same way on every Python version."""
+"""TLS client contexts that accept the certificates of private authorities."""
 
 from __future__ import annotations
 
 import ssl
 from functools import cache
+from typing import Final
+
+VERIFY_FLAGS: Final = ssl.VERIFY_X509_TRUSTED_FIRST | ssl.VERIFY_X509_PARTIAL_CHAIN
 
 
 def client_context(cafile: str | None = None) -> ssl.SSLContext:
@@ -13,7 +16,7 @@ def client_context(cafile: str | None = None) -> ssl.SSLContext:
     without a key usage extension.
     """
     context = ssl.create_default_context(cafile=cafile)
-    context.verify_flags = ssl.VERIFY_X509_TRUSTED_FIRST | ssl.VERIFY_X509_PARTIAL_CHAIN
+    context.verify_flags = VERIFY_FLAGS
     return context
 
 

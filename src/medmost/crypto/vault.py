@@ -3,15 +3,18 @@
 from __future__ import annotations
 
 import base64
+import ssl
 from collections.abc import Callable
 from http import HTTPStatus
 from typing import Any, Final, NamedTuple
 
 import requests
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PublicKey
+from requests.adapters import HTTPAdapter
 
 from medmost.crypto.master_key import KeyUnavailable, ServiceKey, service_denied, unavailable_error
 from medmost.crypto.signing_key import PublicKey, read_public
+from medmost.crypto.tls import VERIFY_FLAGS
 from medmost.translation import gettext as _
 
 TIMEOUT_SECONDS: Final = 10.0
@@ -70,6 +73,7 @@ class VaultKey(ServiceKey):
         try:
             with requests.Session() as session:
                 session.trust_env = False  # ignore proxies, .netrc and CA bundles in the environment
+                session.mount("https://", _PrivateCaAdapter())
                 response = session.request(
                     "GET" if body is None else "POST",
                     f"{address.url}/v1/{address.mount}/{action}/{address.key}",
@@ -144,3 +148,12 @@ class VaultSigningKey:
         return service_denied(
             _("the key {name} cannot sign: it must be of type ed25519 or ecdsa-p256").format(name=name)
         )
+
+
+class _PrivateCaAdapter(HTTPAdapter):
+    """Verifies as `tls.client_context` does. Each request's `verify` supplies the trusted CAs."""
+
+    def init_poolmanager(self, *args: Any, **options: Any) -> None:
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        context.verify_flags = VERIFY_FLAGS
+        super().init_poolmanager(*args, ssl_context=context, **options)

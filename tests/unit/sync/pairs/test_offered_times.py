@@ -16,6 +16,7 @@ from msgspec.structs import replace
 from medmost.config.settings import AuditSettings
 from medmost.domain.record import Fields, Side
 from medmost.features.reconciliation.audit.compare import audit
+from medmost.store.controls import drift
 from medmost.sync.pairs import planning
 from medmost.sync.rereads.current_versions import BULK_READ_SIZE
 from medmost.sync.rereads.promises import stated_times, time_for_reading
@@ -112,7 +113,8 @@ def fhir_resources(state: dict[int, Office]) -> list[dict[str, Any]]:
     resources = []
     for doctor, office in state.items():
         identifier = usual["clinic"]["identifier"][0] | {"value": oid(doctor)}
-        period = {"start": str(DAYS[office.first_day]), "end": str(DAYS[office.last_day])}
+        limits = {"start": str(DAYS[office.first_day]), "end": str(DAYS[office.last_day])}
+        period = {} if (office.first_day, office.last_day) == (0, 2) else limits
         actors = (f"PractitionerRole/p{doctor}", f"Location/r{doctor}", f"HealthcareService/h{doctor}")
         resources += [
             usual["clinic"]
@@ -234,6 +236,18 @@ async def test_inactive_schedule_offers_none_of_its_remaining_slots(tmp_path) ->
     async with fhir_clinic(state).synchronized(tmp_path, stated_times=STATED_TIMES) as app:
         assert times_with(app, Side.GOSUSLUGI, "slot", "free") == expected(state)
         await book_everything(app, BOOKING["policy_number"], state)
+
+
+@pytest.mark.parametrize("actor", ["doctor", "room", "service", "schedule"])
+async def test_reopening_of_every_closed_schedule_is_no_loss_of_a_field(tmp_path, actor: str) -> None:
+    closed, reopened = (dict.fromkeys(DOCTORS, office) for office in (Office(closed_actor=actor), Office()))
+    clinic = fhir_clinic(closed)
+    async with clinic.synchronized(tmp_path, stated_times=STATED_TIMES) as app:
+        changes = zip(fhir_resources(closed), fhir_resources(reopened), strict=True)
+        clinic.put(*(after for before, after in changes if before != after))
+        await verify_closures(clinic, app)
+        assert times_with(app, Side.GOSUSLUGI, "slot", "free") == set(TIMES)
+        assert await app.database.read(drift.active) == []
 
 
 @pytest.mark.parametrize("is_open", [True, False])

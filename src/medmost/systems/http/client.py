@@ -476,8 +476,11 @@ class HttpClient:
         self._record_load(attempts, ticket, response, is_served=is_served, is_probe=is_probe)
         is_overloaded = attempts.failure is Failure.OVERLOADED
         was_closed = breaker.state(now) == "closed"
+        # One clinic's bookings can hang while all others work, so a user's short deadline proves no outage.
+        if attempts.failure is Failure.TIMEOUT and PURPOSE.get() == "interactive":
+            breaker.record_canceled()
         # A request counts as one failure, however often it is repeated, and throttling is no outage.
-        if healthy or is_probe or not (attempts.is_repeat or is_overloaded):
+        elif healthy or is_probe or not (attempts.is_repeat or is_overloaded):
             breaker.record(healthy, now)
         if is_served or not attempts.is_repeat:
             self.limits.record_result(call.operation, is_served)

@@ -18,7 +18,7 @@ from medmost.systems.http.limits import CallLimits, request_deadline, request_pu
 from medmost.systems.http.pacing import Caller, calling_as
 from medmost.systems.http.page_sizes import PageTimeout
 from medmost.systems.http.repeats import on_first_error, without_repeats
-from medmost.systems.http.transport import HttpResponse
+from medmost.systems.http.transport import HttpResponse, NoResponse
 from medmost.systems.retries import with_retries
 from simulation.lasting_gateway import Condition, Gateway
 from simulation.loop import SimLoop
@@ -387,3 +387,21 @@ def test_job_waits_as_asked_or_gives_up_at_once(client, retry_after, expected):
     with pytest.raises(Transient):
         client.run(with_retries(read))
     assert (times, client.monotonic()) == (expected, expected[-1])
+
+
+@pytest.mark.parametrize(("purpose", "opens"), [("interactive", False), ("sync", True)])
+def test_bookings_that_hang_at_one_clinic_do_not_open_the_breaker_for_others(client, purpose, opens):
+    async def hang(_request):
+        await asyncio.sleep(7)
+        raise NoResponse("timeout", arrived=True)
+
+    async def scenario():
+        client.http._transport = hang
+        with request_purpose(purpose):
+            assert not any(await asyncio.gather(*(client.call("write") for _ in range(14))))
+        assert not client.http.reachable  # the health check decides
+        client.http._transport = client.gateway
+        with request_purpose("interactive"):
+            return await client.call("write")
+
+    assert client.run(scenario()) is not opens

@@ -113,6 +113,19 @@ def test_one_slow_or_hanging_clinic_fails_only_its_own_citizens_and_only_at_the_
         assert own["outage"] > 10 * own["timeout"]
 
 
+def test_burst_at_a_clinic_that_has_just_begun_to_hang_leaves_connections_for_others(city):
+    city.seconds["hanging"] = math.inf
+    city.run(city.book("other"))
+    outcomes = city.run(*(city.book("hanging") for _ in range(CONNECTIONS)), city.book("other"))
+    assert outcomes[-1] == "confirmed"
+
+
+def test_clinic_that_keeps_hanging_leaves_enough_connections_for_others_that_need_two_seconds(city):
+    city.seconds = defaultdict(lambda: 2.0, hanging=math.inf)
+    _, others = city.run(city.arrive(["hanging"], 3 * CAPACITY, 90), city.arrive(CITY, 2, 90, skip=15))
+    assert others.keys() == {"confirmed"}
+
+
 def test_outage_is_no_overload(city):
     city.run(city.arrive(CITY, CAPACITY, 10))
     city.seconds = defaultdict(lambda: math.inf)

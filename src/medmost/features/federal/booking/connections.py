@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 import math
 from collections import Counter, deque
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Iterable
 from dataclasses import dataclass, field
 from itertools import islice
 from typing import Final
@@ -123,17 +123,13 @@ class Connections:
         return max([0.0, *own, *sorted(slowest.values())[-2:-1]])
 
     def seconds_per_booking(self) -> float:
-        """Return the time that an average booking takes of all connections, or 0 unless they are full.
-
-        The clinic that takes most time counts like the next one, so that it alone limits no other clinic.
-        """
+        """Return the time that an average booking takes of all connections, or 0 unless they are full."""
         if _now() - self._full_at > FULL_SECONDS or self._used.total() < self.count / 2:
             return 0.0
         by_clinic: dict[str, float] = {}
         for clinic, seconds in self._completed:
             by_clinic[clinic] = by_clinic.get(clinic, 0.0) + seconds
-        others = sorted(by_clinic.values())[:-1]
-        return sum(others + others[-1:]) / len(self._completed) / self.count
+        return _leveled_sum(by_clinic.values()) / len(self._completed) / self.count
 
     def _is_hanging(self, clinic: str | None) -> bool:
         return clinic in self._clinics and self._clinics[clinic].timeouts >= MIN_TIMEOUTS
@@ -165,7 +161,8 @@ class Connections:
             self._completed_at = now
             self._completed.append((turn.clinic, seconds))
             share = STILL_FULL_SHARE if now - self._full_at <= FULL_SECONDS else 1
-            if self._used.total() >= share * self.count:
+            is_shared = _leveled_sum(self._used.values()) >= STILL_FULL_SHARE * self.count
+            if is_shared and self._used.total() >= share * self.count:
                 self._full_at = now
 
     def _touch(self, name: str) -> _Clinic:
@@ -181,6 +178,12 @@ class Connections:
         clinic = self._clinics[name] = self._clinics.pop(name, _Clinic())
         clinic.seen_at = now
         return clinic
+
+
+def _leveled_sum(amounts: Iterable[float]) -> float:
+    """Add up what the clinics use. The largest counts like the next one, so that it alone limits no other."""
+    others = sorted(amounts)[:-1]
+    return sum(others + others[-1:])
 
 
 def _now() -> float:

@@ -265,6 +265,22 @@ async def test_room_with_a_branchs_oid_follows_that_branch_and_not_its_manager(t
         await book_everything(app, BOOKING["policy_number"], state)
 
 
+@pytest.mark.parametrize("has_oid", [True, False])
+async def test_reservation_finds_a_closed_branch_that_no_poll_has_read(tmp_path, has_oid: bool) -> None:
+    state = dict.fromkeys(DOCTORS, Office())
+    clinic = fhir_clinic(state)
+    branch = clinic.server.records["Organization"]["o1"]
+    if has_oid:
+        clinic.put(room(1, identifier=branch["identifier"], managingOrganization=ref("Organization/o1")))
+    async with clinic.synchronized(tmp_path, stated_times=STATED_TIMES) as app:
+        branch["active"] = False
+        for time in TIMES:
+            app.gosuslugi.put("visit", request(*time, BOOKING["policy_number"]))
+        await app.synchronize()
+        assert times_with(app, Side.GOSUSLUGI, "slot", "closed") == set()
+        assert times_with(app, Side.GOSUSLUGI, "visit", "rejected") == {t for t in TIMES if t[0] == 1}
+
+
 async def test_visit_at_a_closed_branch_stays_and_can_be_canceled_but_not_moved(tmp_path) -> None:
     async with memory_env(tmp_path) as app:
         await register_patients(app)

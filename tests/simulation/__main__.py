@@ -28,6 +28,7 @@ from collections import Counter
 from collections.abc import Callable
 from concurrent.futures import FIRST_COMPLETED, Future, ProcessPoolExecutor, wait
 from dataclasses import replace
+from multiprocessing import get_context
 from pathlib import Path
 
 from simulation.database import memory_directory
@@ -108,7 +109,7 @@ def _run_campaign(plan_of: Callable[[int], Plan], first_seed: int, seconds: floa
     faults: Counter[str] = Counter()
     coverage: Counter[tuple[str, str]] = Counter()
     simulated_seconds = 0.0
-    with ProcessPoolExecutor(2) as pool:
+    with ProcessPoolExecutor(2, get_context("fork")) as pool:  # no other process can import a `__main__`
         running: set[Future[RunResult]] = set()
         while True:
             while len(running) < 3 and time.monotonic() < deadline and seed - first_seed < max_runs:

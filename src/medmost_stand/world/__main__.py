@@ -18,6 +18,7 @@ from concurrent.futures import Future, ProcessPoolExecutor
 from dataclasses import dataclass
 from datetime import date, datetime
 from io import BytesIO
+from multiprocessing import get_context
 from pathlib import Path
 
 import orjson
@@ -89,7 +90,8 @@ def stream(spec: WorldSpec, jobs: int) -> Iterator[tuple[bytes, int, int]]:
     if jobs == 1 or len(parts) == 1:
         yield from (_render_part(spec, count, part) for count, part in parts)
         return
-    with ProcessPoolExecutor(jobs, initializer=gc.disable) as pool:
+    # Only a forked process has the functions of a package's `__main__`.
+    with ProcessPoolExecutor(jobs, get_context("fork"), initializer=gc.disable) as pool:
         pending: deque[Future[tuple[bytes, int, int]]] = deque()
         for count, part in parts:
             pending.append(pool.submit(_render_part, spec, count, part))

@@ -107,7 +107,8 @@ class RejectedRecords:
             draft = self._drafts.build(tx, row, version, sent_fields, created_at)
         except Refused, Fatal:  # an error in a template must not fail the polling cycle
             return None
-        if draft.problems or not draft.ready:
+        is_cancellation = draft.cancels and row.pair.gosuslugi.ref is not None
+        if draft.problems or not (draft.ready or is_cancellation):
             return None
         # The digest must not depend on the current time, or the record would be retried every minute.
         return hashlib.sha256(without_creation_time(draft.body)).digest()

@@ -386,6 +386,33 @@ async def test_canceled_result_replaces_its_document_with_a_cancellation(tmp_pat
         assert await env.states("result") == {"level": 1, "withheld": 1}
 
 
+async def test_cancellation_that_lacked_the_patients_data_follows_the_corrected_card(tmp_path: Path) -> None:
+    register = Register()
+    async with clinic(tmp_path, remd=register.at(tmp_path)) as env:
+        register.connect(env)
+        ref = env.emias.put("result", record("result"))
+        await deliver(env)
+        await sign_all(env, tmp_path)
+        await register.work()
+        (card,) = env.emias.refs("policy")
+        complete = env.emias.doc("policy", card)
+        policy = env.context.mappings["policy"]
+        fields = policy.read(Side.EMIAS, complete).fields | {"snils": None}
+        env.emias.put("policy", policy.write(Side.EMIAS, fields, None), card)
+        env.emias.edit("result", ref, status="CANCELLED")
+        for _ in range(2):
+            await deliver(env)
+        assert (await env.states("result"), await waiting(env)) == ({"refused": 1}, [])
+
+        env.emias.put("policy", complete, card)
+        for _ in range(2):
+            await deliver(env)
+        await sign_all(env, tmp_path)
+        await register.work()
+        (file,) = register.latest().values()
+        assert ("Исследование отменено" in file.decode(), await env.states("result")) == (True, {"level": 1})
+
+
 async def test_file_request_requires_a_trusted_signature(tmp_path: Path) -> None:
     register = Register()
     clock = ManualClock()

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from medmost.app import App
 from medmost.auth import store as accounts
 from medmost.domain.errors import MedmostError
-from medmost.domain.states import DocumentState
+from medmost.domain.states import DocumentState, PairState
 from medmost.features.federal.documents.service import MAX_DOCTORS, check_latest
 from medmost.features.federal.documents.visibility import document_kinds
 from medmost.features.setup.checks.findings import general_finding
@@ -19,6 +19,7 @@ from medmost.operations.rights import Right
 from medmost.operations.viewer import VIEWER, viewer_may
 from medmost.store.channels import documents
 from medmost.store.channels.documents import DocumentFilter
+from medmost.store.records import pairs
 from medmost.store.transaction import Transaction
 from medmost.translation import Message, join, verbatim
 from medmost.translation import gettext as _
@@ -74,7 +75,8 @@ async def _check_sample(app: App, kind: str) -> CheckFinding:
     may_see_codes = viewer is None or not viewer.rights or viewer_may(Right.RECORDS)
     lines = result.codes.splitlines() if result.lacking and may_see_codes else []
     if lines:
-        advice = _("add these lines to systems.toml, fill in the official codes, and restart medmost")
+        fill_in = _("add these lines to systems.toml, fill in the official codes, and restart medmost")
+        advice = join("; ", [advice, fill_in])  # a document can lack more than a code
     return replace(general_finding(DOCUMENTS, message, "warning", advice), lines=lines)
 
 
@@ -85,15 +87,15 @@ def _check_doctors(tx: Transaction, app: App) -> CheckFinding:
         for account in accounts.list_accounts(tx)
         if account.snils and account.disabled_at is None
     }
-    count = sum(
-        bool(
-            documents.in_state(
-                tx, cipher, DocumentState.UNSIGNED, 1, chosen=DocumentFilter(doctors=frozenset([key]))
-            )
-        )
+    waiting = {
+        key
         for key, __ in documents.doctors(tx, cipher, DocumentState.UNSIGNED, MAX_DOCTORS)
         if key not in with_account
-    )
+        and documents.in_state(
+            tx, cipher, DocumentState.UNSIGNED, 1, chosen=DocumentFilter(doctors=frozenset([key]))
+        )
+    }
+    count = len(waiting | (_future_signers(tx, app) - with_account))
     message = _("doctors who have documents to sign but no account: {count}").format(count=count)
     if not count:
         return general_finding(DOCTORS, message)
@@ -101,3 +103,19 @@ def _check_doctors(tx: Transaction, app: App) -> CheckFinding:
         "find them with medmost documents list, and run medmost user add NAME --role doctor --snils SNILS"
     )
     return general_finding(DOCTORS, message, "warning", advice)
+
+
+def _future_signers(tx: Transaction, app: App) -> set[bytes]:
+    """Return the doctors of the latest records that are due but have no file yet, as before going live."""
+    cipher = app.context.cipher
+    latest = [id_ for kind in document_kinds(app.context) for id_ in pairs.latest_ids(tx, kind, SAMPLE_SIZE)]
+    due = [
+        id_
+        for id_, row in app.context.load_pairs(tx, latest).items()
+        if row.state == PairState.BEHIND and not documents.of_pair(tx, cipher, id_)
+    ]
+    try:
+        drafts = app.drafts.previews(tx, due).values()
+    except MedmostError:  # the check of the documents reports it
+        return set()
+    return {documents.doctor_index(cipher, draft.doctor) for draft in drafts if not draft.problems}

@@ -125,6 +125,23 @@ async def test_incomplete_documents_and_doctors_without_an_account_are_counted(t
         assert (await check_sending(app))[-1].severity == "ok"
 
 
+async def test_doctor_without_an_account_is_counted_before_going_live(tmp_path):
+    async with documents.clinic(tmp_path, remd=Register().at(tmp_path)) as env:
+        app = app_of(env, tmp_path, documents.CHANNELS)
+        await env.database.write(lambda tx: stages.set_stage(tx, "result", "observe"))
+        env.emias.put("result", documents.record("result", document_id="LAB-0", status="preliminary"))
+        await documents.deliver(env)
+        assert (await check_sending(app))[-1].severity == "ok"
+        env.emias.put("result", documents.record("result", document_id="LAB-1"))
+        await documents.deliver(env)
+        assert await documents.waiting(env) == []
+        assert (await check_sending(app))[-1].en.endswith(": 1")
+
+        await env.database.write(lambda tx: stages.set_stage(tx, "result", "full"))
+        await documents.restart(env, tmp_path, remd=Register().at(tmp_path))
+        assert (await check_sending(app))[-1].en.endswith(": 1")
+
+
 async def test_only_a_checked_document_passes_and_own_codes_get_their_lines(tmp_path):
     async with documents.clinic(tmp_path, remd=Register().at(tmp_path)) as env:
         app = app_of(env, tmp_path, documents.CHANNELS)
@@ -140,6 +157,7 @@ async def test_only_a_checked_document_passes_and_own_codes_get_their_lines(tmp_
         with viewed_by(Viewer("operator")):
             results = (await check_sending(app))[0]
     assert (results.severity, results.lines[1:]) == ("warning", ['"HGB" = ""  # Гемоглобин'])
+    assert "medmost documents check" in str(to_builtins(results))
     write_check_report({"findings": [to_builtins(results)]}, {}, tmp_path / "report.json", "en")
     assert "HGB" not in (tmp_path / "report.json").read_text("utf-8")
 

@@ -76,6 +76,8 @@ def print_task(details: TaskDetails, *, values: bool) -> None:
         rows.add_row(format_pair_id(record.pair), name, "; ".join(reasons))
     if details.records:
         out.print(rows)
+    if not values and any(item.cause == "refused" for item in details.items):
+        print_localized(_("To see the responses, add --values"))
     if details.more:
         print_localized(_("More records: --after {id}").format(id=details.more))
 

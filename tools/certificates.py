@@ -17,16 +17,18 @@ from cryptography.x509.oid import NameOID
 VALIDITY_DAYS = 30
 
 
-def make(folder: Path, owner: int | None = None) -> dict[str, Path]:
+def make(folder: Path, owner: int | None = None, *, strict: bool = False) -> dict[str, Path]:
     """Write the PEM files and return their paths, keyed by `ca`, `certificate`, `key` and `both`.
 
     `both` contains the key and the certificate. Servers and clients can both use it. `expired` is an expired
     certificate for the same key. If `owner` is given, the files are owned by that user ID.
+
+    Like many private authorities, this one has no key usage extension, unless `strict` asks for one.
     """
     ca_key = ec.generate_private_key(ec.SECP256R1())
     key = ec.generate_private_key(ec.SECP256R1())
     authority = _issue_certificate(
-        "medmost test authority", ca_key, "medmost test authority", ca_key, authority=True
+        "medmost test authority", ca_key, "medmost test authority", ca_key, authority=True, strict=strict
     )
     server = _issue_certificate("127.0.0.1", key, "medmost test authority", ca_key, authority=False)
     expired = _issue_certificate(
@@ -52,7 +54,7 @@ def make(folder: Path, owner: int | None = None) -> dict[str, Path]:
 
 
 def trusting(ca: Path | str, purpose: ssl.Purpose = ssl.Purpose.SERVER_AUTH) -> ssl.SSLContext:
-    """Return a context that accepts the authority. Like many private ones, it has no key usage extension."""
+    """Return a context that accepts the authority although it has no key usage extension."""
     context = ssl.create_default_context(purpose, cafile=ca)
     context.verify_flags &= ~ssl.VERIFY_X509_STRICT
     return context
@@ -65,6 +67,7 @@ def _issue_certificate(
     issuer_key: ec.EllipticCurvePrivateKey,
     *,
     authority: bool,
+    strict: bool = False,
     days: float = VALIDITY_DAYS,
 ) -> x509.Certificate:
     def x509_name(common_name: str) -> x509.Name:
@@ -85,6 +88,10 @@ def _issue_certificate(
             x509.AuthorityKeyIdentifier.from_issuer_public_key(issuer_key.public_key()), critical=False
         )
     )
+    if strict:
+        unused = ("digital_signature", "content_commitment", "key_encipherment", "data_encipherment")
+        flags = dict.fromkeys((*unused, "key_agreement", "encipher_only", "decipher_only"), False)
+        builder = builder.add_extension(x509.KeyUsage(key_cert_sign=True, crl_sign=True, **flags), True)
     if not authority:
         names = [x509.DNSName("localhost"), x509.IPAddress(ipaddress.ip_address("127.0.0.1"))]
         builder = builder.add_extension(x509.SubjectAlternativeName(names), critical=False)

@@ -49,7 +49,7 @@ def _start_nginx(folder: Path, entry: Entry) -> None:
     port = free_port()
     upstream = free_port()
     entry |= {"home": str(home), "port": port, "url": f"https://127.0.0.1:{port}", "upstream": upstream}
-    tls_files = certificates.make(home, run_as.get("user"))
+    tls_files = certificates.make(home, run_as.get("user"), strict=True)
     entry |= {"ca": str(tls_files["ca"]), "staff": STAFF_ADDRESS}
     edits = {
         "listen 443": f"listen 127.0.0.1:{port}",

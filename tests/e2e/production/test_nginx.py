@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import ssl
 from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path
@@ -10,7 +11,6 @@ from typing import Any
 
 import aiohttp
 import pytest
-from tools import certificates
 from yarl import URL
 
 from support.console.users import csrf, sign_in
@@ -44,7 +44,7 @@ def nginx(tmp_path_factory: pytest.TempPathFactory) -> Iterator[dict[str, Any]]:
 
 
 def client(nginx: dict[str, Any], source: str, base_url: str | None = None) -> aiohttp.ClientSession:
-    tls = certificates.trusting(nginx["ca"])
+    tls = ssl.create_default_context(cafile=nginx["ca"])
     connector = aiohttp.TCPConnector(ssl=tls, local_addr=(source, 0), force_close=True)
     return aiohttp.ClientSession(base_url, connector=connector, cookie_jar=aiohttp.CookieJar(unsafe=True))
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import threading
+import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
@@ -11,7 +12,7 @@ from typing import Any
 from authlib.integrations.flask_oauth2 import AuthorizationServer
 from authlib.oauth2.rfc6749 import AuthorizationCodeMixin, ClientMixin, grants
 from authlib.oauth2.rfc7636 import CodeChallenge
-from authlib.oidc.core import OpenIDCode
+from authlib.oidc.core import AuthorizationSessionMixin, OpenIDCode
 from flask import Flask, jsonify, request
 from joserfc.jwk import KeySet, RSAKey
 from werkzeug.serving import make_server
@@ -58,6 +59,7 @@ class Code(AuthorizationCodeMixin):  # type: ignore[misc]  # untyped
     nonce: str
     code_challenge: str
     code_challenge_method: str
+    auth_time: int
 
     def get_redirect_uri(self) -> str:
         return self.redirect_uri
@@ -68,10 +70,29 @@ class Code(AuthorizationCodeMixin):  # type: ignore[misc]  # untyped
     def get_nonce(self) -> str:
         return self.nonce
 
-    def get_auth_time(self) -> None:
+    def get_auth_time(self) -> int:
+        return self.auth_time
+
+    def get_acr(self) -> None:
         return None
 
-    get_acr = get_amr = get_auth_time
+    get_amr = get_acr
+
+
+@dataclass
+class Login(AuthorizationSessionMixin):  # type: ignore[misc]  # untyped
+    """A session in which the user has logged in for this very request."""
+
+    person: Person
+    at: float
+
+    def get_user(self) -> Person:
+        return self.person
+
+    def get_request_time(self, *_: Any) -> float:
+        return self.at
+
+    get_interaction_time = get_request_time
 
 
 def _add_user_info(app: Flask) -> Callable[..., None]:
@@ -104,7 +125,9 @@ def openid_provider(users: list[Person]) -> Iterator[str]:
         def save_authorization_code(self, code: str, oauth_request: Any) -> None:
             data = oauth_request.payload.data
             names = ("redirect_uri", "scope", "nonce", "code_challenge", "code_challenge_method")
-            codes[code] = Code(sub=oauth_request.user.sub, **{name: data[name] for name in names})
+            codes[code] = Code(
+                sub=oauth_request.user.sub, auth_time=int(time.time()), **{name: data[name] for name in names}
+            )
 
         def query_authorization_code(self, code: str, client: Any) -> Code | None:
             return codes.get(code)
@@ -119,20 +142,23 @@ def openid_provider(users: list[Person]) -> Iterator[str]:
         def exists_nonce(self, nonce: str, oauth_request: Any) -> bool:
             return any(code.nonce == nonce for code in codes.values())
 
-        def resolve_client_private_key(self, client: Any) -> Any:
-            return key
-
         def get_client_claims(self, client: Any) -> dict[str, Any]:
             return {"iss": issuer[0]}
 
         def get_encode_header(self, client: Any) -> dict[str, str]:
             return {"alg": "RS256", "kid": "one"}
 
-        def generate_user_info(self, user: Person, scope: str) -> dict[str, Any]:
+        def generate_user_info(self, user: Person, scope: str, claims: Any = None) -> dict[str, Any]:
             return {"sub": user.sub, **user.claims}
 
-    server = AuthorizationServer(app, query_client=lambda _: Client(), save_token=_add_user_info(app))
-    server.register_grant(Grant, [IdToken(require_nonce=True), CodeChallenge(required=True)])
+    class Challenge(CodeChallenge):  # type: ignore[misc]  # untyped
+        def is_code_challenge_required(self, *_: Any) -> bool:
+            return True
+
+    server = AuthorizationServer(
+        app, query_client=lambda _: Client(), save_token=_add_user_info(app), resolve_jwks=lambda: key
+    )
+    server.register_grant(Grant, [IdToken(require_nonce=True), Challenge()])
 
     @app.get("/.well-known/openid-configuration")
     def discovery() -> Any:
@@ -151,7 +177,7 @@ def openid_provider(users: list[Person]) -> Iterator[str]:
     @app.post("/in")
     def authorize() -> Any:
         person = users_by_sub[request.form["sub"]]
-        grant = server.get_consent_grant(end_user=person)
+        grant = server.get_consent_grant(session=Login(person, time.time()))
         return server.create_authorization_response(grant_user=person, grant=grant)
 
     @app.post("/token")

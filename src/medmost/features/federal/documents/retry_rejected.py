@@ -83,7 +83,9 @@ class RejectedRecords:
                 violating.append(id_)
             elif row.pair.is_rejected_by(Side.GOSUSLUGI):
                 digest = self._changed_file_digest(tx, row)
-                if digest is not None and digest != self._retried_digests.get(id_):
+                if digest is None:  # if the same correction is made again, it needs another retry
+                    self._retried_digests.pop(id_, None)
+                elif digest != self._retried_digests.get(id_):
                     digests[id_] = digest
         return digests, violating
 

@@ -386,9 +386,13 @@ async def test_canceled_result_replaces_its_document_with_a_cancellation(tmp_pat
         assert await env.states("result") == {"level": 1, "withheld": 1}
 
 
-async def test_cancellation_that_lacked_the_patients_data_follows_the_corrected_card(tmp_path: Path) -> None:
+@pytest.mark.parametrize("is_emptied_again", [False, True])
+async def test_cancellation_that_lacked_the_patients_data_follows_the_corrected_card(
+    tmp_path: Path, is_emptied_again: bool
+) -> None:
     register = Register()
-    async with clinic(tmp_path, remd=register.at(tmp_path)) as env:
+    clock = ManualClock()
+    async with clinic(tmp_path, remd=register.at(tmp_path), clock=clock) as env:
         register.connect(env)
         ref = env.emias.put("result", record("result"))
         await deliver(env)
@@ -404,6 +408,11 @@ async def test_cancellation_that_lacked_the_patients_data_follows_the_corrected_
             await deliver(env)
         assert (await env.states("result"), await waiting(env)) == ({"refused": 1}, [])
 
+        if is_emptied_again:  # before the doctor has signed the cancellation
+            env.emias.put("policy", complete, card)
+            await advance_hours(env, clock, 1)
+            env.emias.put("policy", policy.write(Side.EMIAS, fields, None), card)
+            await advance_hours(env, clock, 3)
         env.emias.put("policy", complete, card)
         for _ in range(2):
             await deliver(env)

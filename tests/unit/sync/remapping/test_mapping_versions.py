@@ -12,9 +12,11 @@ from typing import Any
 import pytest
 
 from medmost.domain.record import Side
-from medmost.features.rollout.mappings.diff import count_effects, rule_differences
+from medmost.features.rollout.mappings.diff import count_effects, read_outcomes, rule_differences
 from medmost.mapping import load_mappings
 from medmost.store.controls import safety_stops, stages
+from medmost.store.records import pairs
+from medmost.sync.remapping import remap
 from medmost.sync.remapping.mapping_versions import CODE, approve, check_mapping_versions
 from support.memory.app import MemoryEnv, memory_env
 
@@ -178,6 +180,29 @@ async def test_plan_reports_fields_that_become_invalid(tmp_path: Path, overlay: 
         (difference,) = rule_differences(env.context.mappings, new)
         await env.database.read(lambda tx: count_effects(tx, env.context, new["policy"], difference))
         assert difference.outcomes == {"unreadable emias policy_type": 3}
+
+
+@pytest.mark.parametrize(("stage", "outcome"), [("full", "unreadable"), ("observe", "invalid")])
+async def test_record_that_a_waiting_mapping_rejects_is_counted_even_without_a_copy(
+    tmp_path: Path, overlay: Path, stage: str, outcome: str
+) -> None:
+    async with memory_env(tmp_path, stage) as env:
+        card = load_mappings()["policy"].write(Side.EMIAS, POLICY | {"policy_type": "temporary"}, None)
+        env.emias.put("policy", card)
+        await check_mapping_versions(env.context, env.database)
+        await env.synchronize()
+        systems = {Side.EMIAS: env.emias, Side.GOSUSLUGI: env.gosuslugi}
+    (overlay / "policy.yaml").write_text(
+        "extends: policy\nfields: [{name: policy_type, codes: {temporary: {emias: '9'}}}]\n"
+    )
+    async with memory_env(tmp_path, stage, overlay=overlay, systems=systems) as env:
+        await check_mapping_versions(env.context, env.database)
+        await remap.remap_all(env.context, env.database)
+        await env.synchronize()
+        ids = await env.database.read(lambda tx: pairs.open_ids(tx, "policy", 0, 10))
+        (row,) = (await env.database.read(lambda tx: env.context.load_pairs(tx, ids))).values()
+        assert read_outcomes(row.pair, {"policy_type"}) == [f"{outcome} emias policy_type"]
+        assert read_outcomes(row.pair, {"phone"}) == []
 
 
 BEFORE = {

@@ -97,8 +97,10 @@ def read_outcomes(pair: Pair, changed_fields: set[str]) -> list[str]:
         state = pair.side(side)
         if state.is_unread and not state.has_doc:
             effects.append(f"reread {side.value}")
-        names = (problem.field.partition("[")[0] for problem in state.problems if state.baseline)
-        effects += [f"unreadable {side.value} {name}" for name in names if name in changed_fields]
+        # Without a baseline, it is unknown whether the previous mapping could read the record.
+        verb = "unreadable" if state.baseline else "invalid"
+        names = (problem.field.partition("[")[0] for problem in state.problems)
+        effects += [f"{verb} {side.value} {name}" for name in names if name in changed_fields]
     return effects
 
 

@@ -72,6 +72,7 @@ _VALUES: Final = {
 }
 OUTCOMES: Final = {
     "unreadable": _("becomes unreadable"),
+    "invalid": _("does not fit the new mapping"),
     "reread": _("will be read again, because the stored record does not fit"),
     "readable": _("becomes readable"),
     "value": _("will be read differently"),

@@ -269,19 +269,20 @@ def summarize(task: TaskGroups) -> Task:
 def with_citizens(tx: Transaction, task: TaskGroups, rule: VisibleRecords) -> Task:
     """Return a task with the citizens of its first records.
 
-    It is serious if a citizen is missing a record, or if a linked policy blocks the next ones.
+    It is serious if a citizen's record is missing in either system, or if a linked policy blocks the next.
     """
     summary = summarize(task)
     items = store.items(tx, task.selection, limit=MAX_COUNTED_RECORDS)
     hiding = [item for item in items if CAUSES[item.cause].hides]
     policies = {item.pair for item in hiding if item.is_linked and item.cause not in ("conflict", FINDING)}
-    invisible = rule.of_pairs(tx, {item.pair for item in hiding if item.kind in rule.kinds}).invisible
+    personal = {item.pair for item in hiding if item.kind in rule.kinds and item.patient is not None}
+    invisible = rule.of_pairs(tx, personal).invisible
     # A record with a cause of its own is counted in its own task.
     invisible += [record for record in rule.of_policy_holders(tx, policies).invisible if not record.cause]
     summary.citizens = len({item.patient for item in items} - {None})
     summary.missing = min(len({record.patient for record in invisible} - {None}), summary.citizens)
     summary.more_citizens = len(items) == MAX_COUNTED_RECORDS < summary.count
-    if (summary.missing or policies) and summary.severity == MINOR:
+    if (personal or policies) and summary.severity == MINOR:
         summary.severity = SERIOUS
     if task.key == IDENTITY_REVIEW and items and not summary.more_citizens:  # a policy can be in both steps
         summary.count = len({item.pair for item in items})

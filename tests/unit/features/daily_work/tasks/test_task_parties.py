@@ -223,3 +223,11 @@ async def test_only_a_role_that_can_work_on_a_task_can_own_it(clinic: Clinic) ->
         with pytest.raises(Fatal, match="cannot work on this task"):
             await run(clinic.app, UpdateTask(task.id, name))
     assert (await run(clinic.app, UpdateTask(task.id, "operator"))).owner == "operator"
+
+
+async def test_booking_that_cannot_reach_the_clinic_is_serious(clinic: Clinic) -> None:
+    env = clinic.env
+    env.gosuslugi.put("visit", visit(Side.GOSUSLUGI, FIRST, 9) | {"Окончание приёма": "потом"})
+    await env.synchronize()
+    (task,) = await run(clinic.app, ListTasks())
+    assert (task.cause, task.citizens, task.missing, task.severity) == ("invalid", 1, 0, "serious")

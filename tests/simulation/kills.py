@@ -139,6 +139,7 @@ class ForkingSimulation(Simulation):
         self.crash_points[point] += 1
         sys.stdout.flush()
         reading, writing = os.pipe()
+        task = asyncio.current_task(self.loop)
         child = os.fork()
         if child:
             os.close(writing)
@@ -156,7 +157,9 @@ class ForkingSimulation(Simulation):
         self.child = True
         self.pipe = writing
         self.plan = replace(self.plan, fault_free=False)  # the kill loses any response in transit
-        asyncio._set_running_loop(self.loop)  # asyncio tracks the running loop by process ID
+        asyncio._set_running_loop(self.loop)  # asyncio forgets the running loop and task in a child
+        if task is not None:
+            asyncio._enter_task(self.loop, task)
         turn, left_out = divmod(number // PARTS, 4)
         self.second_kill_countdown = 0 if left_out else 1 + turn % 7
         self._kill_in_child()

@@ -11,6 +11,7 @@ import msgspec
 import orjson
 import pytest
 import structlog
+from aiohttp.test_utils import RawTestServer
 from tools.ports import free_port
 
 from medmost.domain.errors import Fatal, MedmostError, Refused, Stale, Transient
@@ -577,6 +578,25 @@ async def test_request_on_dropped_keepalive_connection_is_not_repeated() -> None
     await runner.cleanup()
     assert caught.value.arrived
     assert received == ["GET", "PUT"]
+
+
+async def test_connection_is_not_reused_when_a_server_may_be_closing_it(monkeypatch) -> None:
+    now = 0.0
+    monkeypatch.setattr(aiohttp.connector, "monotonic", lambda: now)
+    peers = []
+
+    async def serve(request: aiohttp.web.BaseRequest) -> aiohttp.web.Response:
+        peers.append(request.transport.get_extra_info("peername"))
+        return aiohttp.web.Response(text="{}")
+
+    transport = AiohttpTransport(connections=1, connect=3)
+    async with RawTestServer(serve) as server:
+        request = HttpRequest(method="GET", url=str(server.make_url("/x")), headers={}, body=None, timeout=5)
+        for idle_seconds in (0, 3, 4.9):
+            now += idle_seconds
+            await transport(request)
+        await transport.close()
+    assert peers[0] == peers[1] != peers[2]
 
 
 def test_response_object_accepts_problem_json() -> None:

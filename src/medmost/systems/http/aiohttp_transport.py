@@ -28,6 +28,8 @@ from medmost.systems.settings import TlsSettings
 from medmost.systems.signing.certificates import read_authorities
 
 _NOT_CONNECTED = (aiohttp.ClientConnectorError, aiohttp.ConnectionTimeoutError, aiohttp.ClientHttpProxyError)
+IDLE_SECONDS = 4
+"""Node.js, Apache and Uvicorn close a connection after five idle seconds, and a request can cross that."""
 
 
 class ConnectionOptions(msgspec.Struct, frozen=True):
@@ -144,7 +146,9 @@ class AiohttpTransport:
     def _get_session(self) -> aiohttp.ClientSession:
         if self._session is None:
             session = aiohttp.ClientSession(
-                connector=aiohttp.TCPConnector(limit=self._connections, ssl=self._options.trust or True),
+                connector=aiohttp.TCPConnector(
+                    limit=self._connections, ssl=self._options.trust or True, keepalive_timeout=IDLE_SECONDS
+                ),
                 cookie_jar=aiohttp.DummyCookieJar(),
                 trust_env=False,
                 auto_decompress=True,

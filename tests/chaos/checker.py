@@ -187,6 +187,15 @@ def _request(body: Body, side: int) -> tuple[tuple[Any, ...], tuple[Any, ...]]:
     return (int(number),), (service, tuple(sorted(rows, key=lambda row: (row[1], row[0]))))
 
 
+def without_declined_cancellation(visit: Body) -> Body:
+    """Remove the note that answers a citizen who canceled a booking that staff had already moved."""
+    note = "[Отмена отклонена: Поликлиника уже изменила эту запись.]"
+    comment = visit.get("Комментарий")
+    if visit.get("Статус записи") != "Записан" or not isinstance(comment, str) or not comment.endswith(note):
+        return visit
+    return {**visit, "Комментарий": comment.removesuffix(note).strip() or None}
+
+
 def read(collection: str, body: Body, side: int) -> tuple[tuple[Any, ...], tuple[Any, ...]]:
     """Return a record's natural key and its other fields in canonical form.
 
@@ -194,6 +203,7 @@ def read(collection: str, body: Body, side: int) -> tuple[tuple[Any, ...], tuple
     """
     if collection == "requests":
         return _request(body, side)
+    body = without_declined_cancellation(body)
     key, values = (
         tuple(_parse_value(_get_path(body, names[side]), value_format, side) for names, value_format in part)
         for part in RULES[collection]

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
+from chaos.checker import without_declined_cancellation
 from support.e2e.processes import COLLECTIONS, Body, Systems
 from support.field_tables import CANCELED_RESULT, KEYS, Fields, read
 
@@ -67,7 +68,7 @@ def _by_key(
         if any(name in body for name in DELETED):
             continue
         try:
-            fields = read(system, collection, body)
+            fields = read(system, collection, without_declined_cancellation(body))
         except ValueError, TypeError:
             diff.unreadable[system].add(ref)
             continue

@@ -212,7 +212,7 @@ def describe(
         finding = next(iter(findings.get(row.pair.id, ())), None)
         if finding is not None and finding.what != "orphan" and state in ("both", "registered"):
             state = "checked"
-        is_outdated = state != "both" and _is_copy_outdated(tx, context, row, catalog)
+        is_outdated = state != "both" and _is_copy_outdated(work, row, catalog)
         is_outdated |= bool(finding and finding.exposed)
         if state == "both" and _was_moved(row.pair) and is_shown_as_canceled(definition, row.pair):
             state = "moved"
@@ -242,11 +242,10 @@ def describe(
     return sorted(records, key=lambda record: record.when, reverse=True)
 
 
-def _is_copy_outdated(tx: Transaction, context: Context, row: PairRow, catalog: EditionCatalog) -> bool:
-    kind = context.kind_for(row.pair)
-    if not kind.personal or not is_copy_outdated(WorkingSet(tx, context), row):
+def _is_copy_outdated(work: WorkingSet, row: PairRow, catalog: EditionCatalog) -> bool:
+    if not work.context.kind_for(row.pair).personal or not is_copy_outdated(work, row):
         return False
-    return may_be_seen(tx, row.pair, catalog)
+    return may_be_seen(work.tx, row.pair, catalog)
 
 
 def may_be_seen(tx: Transaction, pair: Pair, catalog: EditionCatalog) -> bool:

@@ -252,3 +252,39 @@ async def test_changed_field_opens_no_task_if_its_records_are_never_sent(tmp_pat
             finding = drift.DriftRow(id=0, system="emias", kind=kind, found_at=1.0, **change, **details)
             await env.database.write(partial(drift.find, finding=finding))
         assert (await task_causes(env)).keys() == {("result", "drift"), ("policy", "drift")}
+
+
+async def broken_references(env: MemoryEnv) -> set[tuple[str, str]]:
+    await env.synchronize()
+    report = await audit(
+        env.context, env.database, env.systems, [*env.context.mappings], no_progress, pauses=(0,)
+    )
+    assert {finding.what for finding in report.findings} <= {"orphan"}
+    return {(finding.kind, *finding.fields) for finding in report.findings}
+
+
+async def test_audit_reports_only_the_broken_references_that_the_channel_needs(tmp_path: Path) -> None:
+    unlisted = "1.2.643.5.1.13.13.12.2.77.1"
+    async with booking_env(tmp_path) as (env, hub):
+        await env.link(fer_hub.ANNA)
+        await hub.identify(fer_hub.ANNA)
+        assert (await hub.book((await hub.free_times())[0])).booking
+        (booked,) = env.emias.refs("visit")
+        env.emias.put("organization", fer_hub.record("organization", oid=f"{unlisted}1", parent_oid=unlisted))
+        at_desk = {"policy_number": fer_hub.ANNA, "organization_oid": unlisted, "schedule_id": "ended"}
+        env.emias.put("visit", document("visit", Side.EMIAS, **at_desk))
+        assert await broken_references(env) == set()
+
+        env.emias.put("schedule", fer_hub.record("schedule", schedule_id="other", organization_oid=unlisted))
+        env.emias.put("visit", env.emias.doc("visit", booked) | {"lpuOid": unlisted}, booked)
+        assert await broken_references(env) == {
+            ("schedule", "organization_oid"),
+            ("visit", "organization_oid"),
+        }
+
+
+async def test_audit_ignores_the_broken_references_of_a_kind_without_a_channel(tmp_path: Path) -> None:
+    async with started(tmp_path, NONE) as env:
+        await register_patients(env)
+        env.emias.put("vaccination", vaccination(1, organization_oid="1.2.643.5.1.13.13.12.2.77.1"))
+        assert await broken_references(env) == set()

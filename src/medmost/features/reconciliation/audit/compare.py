@@ -38,6 +38,7 @@ from medmost.features.reconciliation.audit.known_state import (
     explain_difference,
     find_known_pairs,
     is_replaced,
+    is_unsent,
     one_sided_category,
     refine_finding_type,
     under_previous_numbers,
@@ -59,6 +60,7 @@ from medmost.mapping.version import kind_hash
 from medmost.store.database import Database
 from medmost.store.records.pair_counts import count_at_side
 from medmost.sync.pairs.context import Context
+from medmost.systems.channels import EXCHANGE
 from medmost.systems.contract import System
 
 log = structlog.get_logger()
@@ -271,6 +273,8 @@ class Classifier:
         """Count a replaced record or a known difference, or return a candidate and whether it is foreign."""
         owners = [known[location] for location in _locations(mismatch) if location in known]
         known_pair = owners[0] if owners else None
+        if mismatch.what == "orphan" and kind.patient not in mismatch.fields and is_unsent(kind, known_pair):
+            return None
         what = refine_finding_type(mismatch.what, mismatch.versions, known_pair)
         if what == "duplicate":
             known_pair = duplicate_owner(owners)
@@ -386,6 +390,8 @@ class _Audit(Classifier):
         for field, parent in kind.parents.items():
             if parent not in self._comparisons or len(self._context.kind(parent).key) > 1:
                 continue  # the parent kind was not read or has a composite key, so it cannot be checked
+            if self._context.kind(parent).channel != EXCHANGE and not kind.field(field).required:
+                continue  # only the exchange API resolves an optional reference, such as a branch's parent
             batches = comparison.orphans(field, self._comparisons[parent])
             # A channel that has no list of parents, such as КУ ФЭР, cannot show that one is missing.
             unlisted = self._context.kind(parent).on_demand_sides

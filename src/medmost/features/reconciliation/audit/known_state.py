@@ -197,6 +197,11 @@ def open_state(kind: Kind, known_pair: KnownPair) -> str:
     return UNSENT if kind.has_unsent_records and has_no_task else known_pair.state
 
 
+def is_unsent(kind: Kind, known_pair: KnownPair | None) -> bool:
+    """Return whether a record has no copy and its channel never creates one."""
+    return kind.has_unsent_records and not (known_pair and known_pair.refs[Side.GOSUSLUGI])
+
+
 def duplicate_owner(owners: Sequence[KnownPair]) -> KnownPair | None:
     """Return a pair that explains records with the same key, or None.
 

@@ -138,6 +138,7 @@ def confirm_withdrawal(work: UnitOfWork, pair: Pair) -> None:
     pair.retraction = "confirmed"
     if pair.emias.presence == Presence.GONE:
         confirm_delete(pair, Side.GOSUSLUGI, pair.gosuslugi.version)
+        pair.rejection = None  # the rejected deletion is no longer needed
     work.add_journal_note("reason", "withdrawn")
 
 

@@ -98,7 +98,10 @@ def _cause_of(
     kind = row.pair.kind
     mapping = app.context.mappings[row.pair.kind]
     field = without_row_numbers(problem.field)
-    code = unknown_code(mapping, side, row.pair.side(side), problem)
+    state = row.pair.side(side)
+    code = unknown_code(mapping, side, state, problem)
+    # The FHIR connector itself holds an unconfirmed Appointment, so mapping its status would release nothing.
+    is_mappable = code and sum(other.field == problem.field for other in state.problems) == 1
     return causes.setdefault(
         (side.value, kind, field, problem.reason, code or problem.value_class),
         UnreadCause(
@@ -111,7 +114,7 @@ def _cause_of(
             allowed=problem.allowed,
             count=0,
             code=code,
-            codes=_code_labels(mapping, side.other, field) if code else {},
+            codes=_code_labels(mapping, side.other, field) if is_mappable else {},
             ordered=_is_forward_only(mapping, field),
         ),
     )

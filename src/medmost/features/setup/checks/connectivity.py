@@ -299,8 +299,7 @@ async def _check_sample(findings: FindingsBuilder, system: System, mapping: Kind
         kind=Message(kind.title_ru, kind.name), count=len(records)
     )
     if invalid:
-        is_needed = kind.channel != "none" or kind.is_policy
-        severity = "problem" if is_needed and invalid > MAX_INVALID_FRACTION * len(records) else "warning"
+        severity = _sample_severity(kind, invalid / len(records))
         message = _("{kind_name}: {invalid} of {count} records are invalid ({kind_kind})").format(
             kind_name=Message(kind.title_ru, kind.name),
             invalid=invalid,
@@ -312,6 +311,13 @@ async def _check_sample(findings: FindingsBuilder, system: System, mapping: Kind
     standard_paths = _fhir_paths(kind.name) if isinstance(system, FhirSystem) else frozenset()
     _check_coverage(findings, mapping, records if kind.is_remote(system.side) else [], standard_paths)
     return len(records)
+
+
+def _sample_severity(kind: Kind, invalid_fraction: float) -> Severity:
+    """Return the severity of invalid records. Those that the channel never sends need no correction."""
+    if invalid_fraction > MAX_INVALID_FRACTION and (kind.channel != "none" or kind.is_policy):
+        return "problem"
+    return "ok" if kind.has_unsent_records and not kind.is_policy else "warning"
 
 
 @cache

@@ -174,8 +174,8 @@ async def test_final_result_without_a_category_is_counted_as_incomplete(tmp_path
     assert "0 of the latest 1; missing data: 1; Category: the value is missing" in results.en
 
 
-@pytest.mark.parametrize(("channel", "severity"), [("none", "warning"), ("remd", "problem")])
-async def test_invalid_records_that_are_never_sent_are_only_a_warning(channel, severity):
+@pytest.mark.parametrize(("channel", "severity"), [("none", "ok"), ("remd", "problem")])
+async def test_invalid_records_that_are_never_sent_are_no_warning(channel, severity):
     clinic = fhir.FhirClinic(
         fhir.patient(identifier=[]), *fhir.directory(), fhir.immunization(occurrenceDateTime="2999-01-01")
     )
@@ -183,6 +183,17 @@ async def test_invalid_records_that_are_never_sent_are_only_a_warning(channel, s
     findings = (await check(mappings, {Side.EMIAS: clinic.system})).findings
     samples = {finding.kind: finding.severity for finding in findings if finding.code == "MM-CHECK-SAMPLE"}
     assert (samples["vaccination"], samples["policy"]) == (severity, "problem")
+
+
+@pytest.mark.parametrize(
+    ("channels", "pending", "severity"), [(CHANNELS, 1, "ok"), (CHANNELS, 2, "problem"), ({}, 1, "warning")]
+)
+async def test_few_invalid_visits_are_no_warning_with_fer(channels, pending, severity):
+    visits = [fhir.appointment(id=f"a{n}", status="pending" if n < pending else "booked") for n in range(3)]
+    clinic = fhir.FhirClinic(fhir.patient(), *fhir.directory(), fhir.slot(), *visits)
+    findings = (await check(with_channels(fhir.MAPPINGS, channels), {Side.EMIAS: clinic.system})).findings
+    samples = {finding.kind: finding.severity for finding in findings if finding.code == "MM-CHECK-SAMPLE"}
+    assert samples["visit"] == severity
 
 
 async def test_unused_fhir_fields_are_no_warning_and_one_cause_is_one(monkeypatch):

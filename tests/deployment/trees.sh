@@ -20,7 +20,8 @@ if [ ! -d base ]; then
   printf '#!/bin/sh\nexit 101\n' | install /dev/stdin partial/usr/sbin/policy-rc.d # packages start no services
   add partial python3 python3-venv
   cp -a "$python" partial/opt/python
-  ln -s /opt/python/bin/python3.14 partial/usr/bin/
+  # A virtual environment that is created through a symbolic link cannot find a moved standard library.
+  printf '#!/bin/sh\nexec /opt/python/bin/python3.14 "$@"\n' | install /dev/stdin partial/usr/bin/python3.14
   mv partial base
 fi
 if [ ! -d server ]; then

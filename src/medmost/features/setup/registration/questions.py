@@ -353,7 +353,7 @@ QUESTIONS: Final = (
     _question(
         "emias.per_minute", _("Requests per minute that the operator of EMIAS allows"), _positive, convert=int
     ),
-    _question("console.public_url", _("Console URL that both systems can reach"), _console_address),
+    _question("console.public_url", _("Public address of the console"), _console_address),
     _question("console.port", _("The console's port"), _port, convert=int),
     _question(
         "state.url", _("Database: sqlite, or postgresql://USER@HOST/DATABASE"), _database, convert=None

@@ -114,8 +114,9 @@ class Posts:
             fitting = by_specialty.get(stated[0], [])
             held = ([code for code in fitting if code in held] or fitting)[:1]
         post = posts.get(held[0]) if len(held) == 1 else None
-        if not specialty.codings:
-            post = _posts_by_title().get(_plain_title(specialty.label))
+        if not specialty.has_codes:
+            titles = map(_plain_title, (*held, specialty.label))
+            post = next(filter(None, map(_posts_by_title().get, titles)), None)
         return post and self._by_id.get(post.id, post)
 
     def id_of(self, key: str) -> str:

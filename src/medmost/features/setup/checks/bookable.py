@@ -13,7 +13,7 @@ from medmost.app import App
 from medmost.domain.errors import Fatal
 from medmost.domain.record import Fields
 from medmost.domain.rollout.stages import Stage
-from medmost.domain.specialties import ROLE, Specialty, specialty_key
+from medmost.domain.specialties import ROLE, Specialty, specialty_key, specialty_name
 from medmost.domain.states import PairState
 from medmost.features.federal.booking.clinics import Clinics, OfferedRecords
 from medmost.features.federal.booking.posts import OTHERS, Post, Posts, load_posts
@@ -98,7 +98,7 @@ def _check_schedules(tx: Transaction, app: App, posts: Posts) -> CheckFinding:
         parts += [_("none of them has a free slot")] if offered else []
     unlisted = {offer.speciality: offer for offer in by_reason.get(_NOT_LISTED, ())}
     fields = records.load(tx, unlisted.values())
-    names = {key: fields.get(offer.pair, {}).get("speciality_name") for key, offer in unlisted.items()}
+    names = {key: specialty_name(fields.get(offer.pair, {})) for key, offer in unlisted.items()}
     is_healthy = can_book and by_reason.keys() <= {_NOT_BOOKABLE}
     advice = _("correct the schedules and their slots in the clinic's system")
     return CheckFinding.create(
@@ -114,7 +114,7 @@ def _check_schedules(tx: Transaction, app: App, posts: Posts) -> CheckFinding:
 
 def unlisted_specialties(posts: Posts, schedules: Iterable[Fields]) -> tuple[int, list[str]]:
     """Return the number of specialties that have a position, and the lines of `post.csv` for the others."""
-    names = {specialty_key(fields): fields.get("speciality_name") for fields in schedules}
+    names = {specialty_key(fields): specialty_name(fields) for fields in schedules}
     offered = [key for key in names if posts.get(key)]
     unlisted = {key: name for key, name in names.items() if _obstacle(posts, key) is _NOT_LISTED}
     return len(offered), list(_missing_lines(posts, unlisted, offered)) if unlisted else []
@@ -128,12 +128,12 @@ def _obstacle(posts: Posts, key: str) -> Message | None:
     if posts.official(specialty):
         return _NOT_LISTED
     is_stated = specialty.codes_in(POSTS) or specialty.codes_in(SPECIALTIES)
-    if is_stated or len(specialty.codes_in(ROLE)) == 1:
+    if is_stated or (specialty.has_codes and len(specialty.codes_in(ROLE)) == 1):
         return _NOT_BOOKABLE
     return _NOT_LISTED if specialty.label else _NO_SPECIALTY
 
 
-def _missing_lines(posts: Posts, names: dict[str, object], offered: Iterable[str]) -> Iterator[str]:
+def _missing_lines(posts: Posts, names: dict[str, str], offered: Iterable[str]) -> Iterator[str]:
     """Yield the lines of `post.csv` for the specialties in `names`.
 
     A new file replaces the built-in one, so it repeats the rows that are in use. It leaves out the others,
@@ -150,7 +150,7 @@ def _missing_lines(posts: Posts, names: dict[str, object], offered: Iterable[str
             yield _line(posts, post, "|".join(sorted(used[post])))
     if official or not posts.is_own:
         yield _line(posts, Post(OTHERS, ""), OTHERS)
-    titles = {Specialty.parse(key).label: str(names[key] or "") for key in sorted(names.keys() - official)}
+    titles = {Specialty.parse(key).label: names[key] for key in sorted(names.keys() - official)}
     for label, title in titles.items():
         yield _line(posts, Post("", " ".join(title.split())), label)
 

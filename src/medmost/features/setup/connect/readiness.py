@@ -178,6 +178,8 @@ class Readiness:
         schedules = [reading.fields for reading in self._readings if not reading.errors]
         offered, lines = unlisted_specialties(load_posts(folder / "kinds"), schedules)
         reason = _("enter each position from dictionary 11.1002 as code and gosuslugi")
+        if not lines:
+            reason = _("no doctor can be booked: map speciality_name, or add doctor_post")
         is_complete = not lines and (offered or not schedules)
         return self._step(
             _("the doctors have official positions"),

@@ -290,6 +290,6 @@ def test_doctor_id_leads_to_the_doctors_if_the_api_also_has_schedules(tmp_path: 
         if field.emias
     }
     assert paths["schedule", "doctor_snils"] == "medmost.doctor.snils"
-    assert paths["schedule", "speciality_name"] == "medmost.doctor.speciality_name"
+    assert paths["schedule", "doctor_post"] == "medmost.doctor.post"
     assert paths["visit", "schedule_id"] == "medmost.slot.schedule"
     assert paths["result", "doctor_post"] == "medmost.doctor.post"

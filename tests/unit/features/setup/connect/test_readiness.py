@@ -118,6 +118,46 @@ def test_doctor_is_offered_by_position_instead_of_a_local_specialty_code(tmp_pat
     assert step.lines[-1] == ",,Терапия,Терапия,,,"
 
 
+@pytest.mark.parametrize("specialty", [None, "Терапия", "Терапевт"])
+def test_doctor_is_offered_by_the_title_of_the_position(tmp_path: Path, specialty: str | None) -> None:
+    rows = drafted(tmp_path, doctors={"position_code": "Врач-терапевт участковый"})
+    doctor = rows["doctors"] | {"specialty": specialty, "medmost": {"clinic": CLINIC_OID}}
+    fields = mapping_of(tmp_path, "schedule").read(Side.EMIAS, doctor).fields
+    assert load_posts().id_of(specialty_key(fields)) == "110"
+
+
+def test_unknown_title_of_a_position_gets_a_line_that_offers_it(tmp_path: Path) -> None:
+    added = {"specialty": None, "medmost": {"clinic": CLINIC_OID}}
+    doctor = drafted(tmp_path)["doctors"] | added | {"position_code": "Семейный доктор"}
+    (step,) = failures(tmp_path, "schedule", doctor)
+    assert step.lines[-1] == ",,Семейный доктор,Семейный доктор,,,"
+    (tmp_path / "kinds/crosswalks").mkdir(parents=True)
+    (tmp_path / "kinds/crosswalks/post.csv").write_text("\n".join(step.lines).replace("\n,,", "\n49,49,"))
+    assert failures(tmp_path, "schedule", doctor) == []
+
+    (step,) = failures(tmp_path, "schedule", doctor | {"position_code": None})
+    assert (step.lines, "map speciality_name" in step.why) == ([], True)
+
+
+@pytest.mark.parametrize(("parent", "is_mapped"), [(7, False), ("1.2.643.5.1.13.13.12.2.77.1", True)])
+def test_id_of_a_parent_is_not_taken_for_its_oid(tmp_path: Path, parent: object, is_mapped: bool) -> None:
+    organization = drafted(tmp_path, clinics={"parent_id": parent})["clinics"]
+    reading = mapping_of(tmp_path, "organization").read(Side.EMIAS, organization)
+    assert (reading.fields.get("parent_oid") == parent, list(reading.errors)) == (is_mapped, [])
+
+
+def test_draft_reads_the_usual_letters_of_a_flag(tmp_path: Path) -> None:
+    tests = [{"name": "Гемоглобин", "value": n, "flag": flag} for n, flag in enumerate("NLHA")]
+    result = drafted(tmp_path, lab_results={"tests": tests})["lab-results"]
+    rows = mapping_of(tmp_path, "result").read(Side.EMIAS, result).fields["observations"]
+    assert sorted((row["value"], row["flag"]) for row in rows) == [
+        ("0", "normal"),
+        ("1", "low"),
+        ("2", "high"),
+        ("3", "abnormal"),
+    ]
+
+
 @pytest.mark.parametrize(
     ("key", "post"),
     [

@@ -227,6 +227,9 @@ def _matches(
     matches = {name: path for name, path in matches.items() if path not in sections}
     if rule.source is Side.EMIAS and rule.key[0].endswith("_id") and len(rule.key) == 1:
         matches.setdefault(rule.key[0], resource.id)
+    parent = matches.get("parent_oid", "")
+    if vocabulary.named("parent(id|uu?id|guid)?", [parent]) and "." not in str(members[parent]):
+        del matches["parent_oid"]  # the system's own ID
     if "last_name" in matches and "name" in members and "name" not in matches.values():
         matches.setdefault("first_name", "name")
     others = provided | (doctor_matches(resource) if rule.kind == "schedule" else {})

@@ -90,7 +90,7 @@ def draft_overlay(
         place = {"at": matches[POST], "as": "code"}
         entry = {"name": POST, "title": title, "fhir": "PractitionerRole.code", "data": "none"}
         overlay["fields"].append(
-            Guess(entry | {SIDE.value: place}, _("must be a code from dictionary 11.1002"))
+            Guess(entry | {SIDE.value: place}, _("must be a title, or a code from dictionary 11.1002"))
         )
     return overlay
 

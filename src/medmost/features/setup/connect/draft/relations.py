@@ -60,8 +60,6 @@ def reference_in(resource: Resource, name: str) -> str | None:
 def doctor_matches(resource: Resource) -> dict[str, str]:
     """Return the fields of a schedule that a doctor's record has under shorter names."""
     paths = {field: named(patterns, resource.members) for field, patterns in _DOCTOR_FIELDS.items()}
-    if not all(str(value).isdigit() for value in resource.members.get(paths[POST] or "", ())):
-        del paths[POST]  # the title of a position, or the clinic's own code
     return {field: path for field, path in paths.items() if path is not None}
 
 
@@ -72,12 +70,7 @@ def separate_doctors(api: Api) -> Drafted | None:
         return None
     endpoints = [endpoint for endpoint in api.endpoints if lists_doctors(endpoint)]
     doctors = find_resource(replace(api, endpoints=endpoints), "schedule", personal=False)
-    if doctors is None:
-        return None
-    matches = doctor_matches(doctors)
-    if POST not in matches and (title := named(_DOCTOR_FIELDS[POST], doctors.members)):
-        matches = {"speciality_name": title} | matches
-    return Drafted(doctors, matches)
+    return None if doctors is None else Drafted(doctors, doctor_matches(doctors))
 
 
 def status_signs(kind: str, resource: Resource) -> dict[str, Any]:
@@ -162,9 +155,6 @@ def _signer_paths(doctors: Drafted) -> dict[str, str]:
     paths = {
         name.removeprefix("doctor_"): path for name, path in matches.items() if name.startswith("doctor_")
     }
-    # A document accepts the title of a position, but a schedule does not.
-    if POST not in matches and (title := named(_DOCTOR_FIELDS[POST], doctors.resource.members)):
-        paths["post"] = title
     if "last_name" in paths and "first_name" not in paths:
         paths["name"] = paths.pop("last_name")
     return paths

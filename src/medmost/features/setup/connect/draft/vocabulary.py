@@ -69,6 +69,10 @@ CODES: Final = {
     "final": "ready completed? done signed corrected amended",
     "preliminary": "draft pending inprogress",
     "laboratory": "lab",
+    "normal": "n",
+    "low": "l",
+    "high": "h",
+    "abnormal": "a",
 }
 RESTRICTED: Final = "(is)?(confidential|restricted|sensitive)"
 """The names of a flag that keeps a record from the patient."""

@@ -283,6 +283,23 @@ async def test_audit_reports_only_the_broken_references_that_the_channel_needs(t
         }
 
 
+@pytest.mark.parametrize(("channels", "is_reported"), [({}, True), (fer_hub.CHANNELS, False)])
+async def test_channel_of_the_organizations_decides_about_an_optional_reference(
+    tmp_path: Path, channels: dict[str, str], is_reported: bool
+) -> None:
+    async with started(tmp_path, channels) as env:
+        await register_patients(env)
+        env.emias.put("vaccination", vaccination(1, organization_oid="1.2.643.5.1.13.13.12.2.77.1"))
+        assert (("vaccination", "organization_oid") in await broken_references(env)) == is_reported
+
+
+async def test_audit_reports_an_unsent_record_without_its_patient(tmp_path: Path) -> None:
+    async with started(tmp_path, NONE) as env:
+        await env.link(ANNA)
+        env.emias.put("vaccination", vaccination(1))
+        assert await broken_references(env) == {("vaccination", "policy_number")}
+
+
 async def test_audit_ignores_the_broken_references_of_a_kind_without_a_channel(tmp_path: Path) -> None:
     async with started(tmp_path, NONE) as env:
         await register_patients(env)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from medmost.domain.specialties import CODINGS, ROLE, Specialty, format_codings, specialty_key
+from medmost.domain.specialties import CODINGS, POST, ROLE, Specialty, format_codings, specialty_key
 
 
 def test_code_without_a_system_is_its_own_key() -> None:
@@ -14,6 +14,11 @@ def test_name_replaces_a_missing_code() -> None:
     assert specialty_key({"speciality_code": None, "speciality_name": "Врач\tобщей практики"}) == (
         "Врач общей практики"
     )
+
+
+def test_title_of_a_position_replaces_a_missing_name_but_its_code_does_not() -> None:
+    labels = [Specialty.parse(specialty_key({POST: post})).label for post in ("Врач-хирург", "602")]
+    assert labels == ["Врач-хирург", ""]
 
 
 def test_only_a_coding_with_the_label_gives_the_system() -> None:

@@ -115,8 +115,7 @@ class Posts:
             held = ([code for code in fitting if code in held] or fitting)[:1]
         post = posts.get(held[0]) if len(held) == 1 else None
         if not specialty.has_codes:
-            titles = map(_plain_title, (*held, specialty.label))
-            post = next(filter(None, map(_posts_by_title().get, titles)), None)
+            post = _post_by_titles(specialty.label, "".join(held))
         return post and self._by_id.get(post.id, post)
 
     def id_of(self, key: str) -> str:
@@ -162,6 +161,15 @@ def _official_posts() -> tuple[dict[str, Post], dict[str, list[str]]]:
 @cache
 def _posts_by_title() -> dict[str, Post]:
     return {_plain_title(post.name): post for post in _official_posts()[0].values()}
+
+
+def _post_by_titles(specialty: str, position: str) -> Post | None:
+    """Return the doctor's position, unless the schedule names another specialty."""
+    named, held = (_posts_by_title().get(_plain_title(title)) for title in (specialty, position))
+    if named is None or held is None:
+        return named or held
+    is_related = any(named.id in codes and held.id in codes for codes in _official_posts()[1].values())
+    return held if is_related else named
 
 
 def _plain_title(title: str) -> str:

@@ -196,6 +196,15 @@ async def test_few_invalid_visits_are_no_warning_with_fer(channels, pending, sev
     assert samples["visit"] == severity
 
 
+async def test_one_invalid_policy_is_a_warning_without_a_channel():
+    clinic = fhir.FhirClinic(fhir.patient(), fhir.patient("invalid", identifier=[]))
+    findings = (
+        await check(with_channels(fhir.MAPPINGS, {"policy": "none"}), {Side.EMIAS: clinic.system})
+    ).findings
+    samples = {finding.kind: finding.severity for finding in findings if finding.code == "MM-CHECK-SAMPLE"}
+    assert samples["policy"] == "warning"
+
+
 async def test_unused_fhir_fields_are_no_warning_and_one_cause_is_one(monkeypatch):
     card = fhir.patient()  # without a SNILS
     clinic = fhir.FhirClinic(card, *fhir.directory(), fhir.slot(), fhir.report(), fhir.immunization())

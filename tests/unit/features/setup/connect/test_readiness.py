@@ -118,12 +118,16 @@ def test_doctor_is_offered_by_position_instead_of_a_local_specialty_code(tmp_pat
     assert step.lines[-1] == ",,Терапия,Терапия,,,"
 
 
-@pytest.mark.parametrize("specialty", [None, "Терапия", "Терапевт"])
-def test_doctor_is_offered_by_the_title_of_the_position(tmp_path: Path, specialty: str | None) -> None:
+@pytest.mark.parametrize(
+    ("specialty", "post"), [(None, "110"), ("Терапия", "110"), ("Терапевт", "110"), ("Врач-кардиолог", "34")]
+)
+def test_doctor_is_offered_by_the_title_of_the_position(
+    tmp_path: Path, specialty: str | None, post: str
+) -> None:
     rows = drafted(tmp_path, doctors={"position_code": "Врач-терапевт участковый"})
     doctor = rows["doctors"] | {"specialty": specialty, "medmost": {"clinic": CLINIC_OID}}
     fields = mapping_of(tmp_path, "schedule").read(Side.EMIAS, doctor).fields
-    assert load_posts().id_of(specialty_key(fields)) == "110"
+    assert load_posts().id_of(specialty_key(fields)) == post
 
 
 def test_unknown_title_of_a_position_gets_a_line_that_offers_it(tmp_path: Path) -> None:

@@ -42,6 +42,7 @@ from medmost.features.reconciliation.audit.known_state import (
     one_sided_category,
     refine_finding_type,
     under_previous_numbers,
+    withdrawn_documents,
 )
 from medmost.features.reconciliation.audit.marked_results import closed_slots
 from medmost.features.reconciliation.audit.reservations import leaked_slot_findings
@@ -213,6 +214,13 @@ class Classifier:
             ]
             counts.increment("level", len(batch) - len(others))
             batch = others
+        if kind.sole_writer_sides:
+            refs = [ref for item in batch if (ref := item.refs[Side.GOSUSLUGI])]
+            withdrawn = await self._database.read(lambda tx: withdrawn_documents(tx, self._context, refs))
+            counts.former += sum(
+                item.refs[Side.GOSUSLUGI] in withdrawn for item in batch if item.what != "orphan"
+            )
+            batch = [item for item in batch if item.refs[Side.GOSUSLUGI] not in withdrawn]
         locations = [location for mismatch in batch for location in _locations(mismatch)]
         known = await self._database.read(partial(find_known_pairs, kind=kind.name, locations=locations))
         unknown = []

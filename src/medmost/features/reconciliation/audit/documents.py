@@ -10,7 +10,7 @@ from collections.abc import Mapping, Sequence
 from functools import partial
 
 from medmost.domain.record import Side
-from medmost.features.reconciliation.audit.known_state import find_known_pairs
+from medmost.features.reconciliation.audit.known_state import find_known_pairs, withdrawn_documents
 from medmost.features.reconciliation.audit.schemas import AuditFinding
 from medmost.store.database import Database
 from medmost.store.records import pairs
@@ -45,13 +45,14 @@ async def document_findings(
 def _findings(
     tx: Transaction, context: Context, kind: str, differences: Sequence[RegistryDifference]
 ) -> list[AuditFinding]:
-    locations = [
-        (Side.GOSUSLUGI, difference.ref) for difference in differences if difference.what == "document_lost"
-    ]
-    known = find_known_pairs(tx, kind, locations)
+    lost = [difference.ref for difference in differences if difference.what == "document_lost"]
+    withdrawn = withdrawn_documents(tx, context, lost)
+    known = find_known_pairs(tx, kind, [(Side.GOSUSLUGI, ref) for ref in lost])
     rows = pairs.by_ids(tx, context.cipher, {owner.pair for owner in known.values()})
     findings = []
     for difference in differences:
+        if difference.ref in withdrawn:
+            continue
         owner = known.get((Side.GOSUSLUGI, difference.ref))
         fields = (
             identifying_fields(rows[owner.pair].pair) if owner is not None and owner.pair in rows else None

@@ -17,6 +17,7 @@ from medmost.domain.reasons import Reason
 from medmost.domain.record import BOTH, Doc, Side
 from medmost.domain.requests import REQUEST
 from medmost.domain.states import Loss, PairState, Presence
+from medmost.domain.visibility import is_on_display
 from medmost.domain.wait_reasons import (
     BOOKED_SLOT_WAIT_REASONS,
     CONSENT_WAIT_REASONS,
@@ -143,6 +144,15 @@ def under_previous_numbers(
     numbers = pair_queries.patient_indexes(tx, sorted(set(unchanged.values())))
     previous = patients.renumbered(tx, numbers.values())
     return {location for location, pair in unchanged.items() if numbers.get(pair) in previous}
+
+
+def withdrawn_documents(tx: Transaction, context: Context, refs: Iterable[str]) -> set[str]:
+    """Return the documents that REMD's operator has withdrawn, which medmost's own list still contains.
+
+    A document's reference is the ID of its pair.
+    """
+    rows = context.load_pairs(tx, sorted({int(ref) for ref in refs if ref.isdecimal()}))
+    return {str(id_) for id_, row in rows.items() if not is_on_display(row.pair)}
 
 
 def paired_refs(tx: Transaction, kind: str, after: int, limit: int) -> tuple[list[tuple[str, str]], int]:

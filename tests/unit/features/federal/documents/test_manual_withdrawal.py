@@ -4,20 +4,35 @@ import pytest
 
 from medmost.features.daily_work.tasks.schemas import ListTasks
 from medmost.features.daily_work.tasks.service import list_tasks
+from medmost.features.reconciliation.audit.compare import audit
 from medmost.features.records.pairs.release_service import release_pair
 from medmost.features.records.pairs.schemas import ReleasePair
+from medmost.operations.progress import no_progress
 from medmost.store.records import pairs
 from support.documents.clinic import clinic, deliver, record, sign_all
 from support.fakes.remd import Register
+from support.memory.app import ManualClock
 from support.memory.citizen import operator_app
 
 pytestmark = pytest.mark.slow
+CHANGES = {
+    "canceled": {"status": "cancelled"},
+    "restricted": {"access_label": "restricted"},
+    "moved": {"policy_number": "7756410834120001"},
+}
 
 
-@pytest.mark.parametrize("change", ["deleted", "canceled"])
-async def test_confirmed_withdrawal_leaves_no_task(tmp_path, change):
+async def findings(env):
+    systems = {side: poller.system for side, poller in env.engine.pollers.items()}
+    report = await audit(env.context, env.database, systems, ["result"], no_progress, pauses=(0, 0, 0))
+    return [finding.what for finding in report.findings]
+
+
+@pytest.mark.parametrize("change", ["deleted", "canceled", "restricted", "moved"])
+async def test_confirmed_withdrawal_leaves_no_task_or_finding(tmp_path, change):
     register = Register()
-    async with clinic(tmp_path, remd=register.at(tmp_path), editions={"result": ["75"]}) as env:
+    clock = ManualClock()
+    async with clinic(tmp_path, clock=clock, remd=register.at(tmp_path), editions={"result": ["75"]}) as env:
         app = operator_app(env, tmp_path)
         register.connect(env)
         ref = env.emias.put("result", record("result"))
@@ -29,10 +44,16 @@ async def test_confirmed_withdrawal_leaves_no_task(tmp_path, change):
         if change == "deleted":
             env.emias.remove("result", ref)
         else:
-            env.emias.edit("result", ref, status="CANCELLED")
+            env.emias.put("result", record("result", **CHANGES[change]), ref)
         await deliver(env)
         assert [task.cause for task in await list_tasks(app, ListTasks())] == ["not_withdrawn"]
 
+        assert await findings(env) in (["outdated_copy"], ["misplaced_copy"])
         await release_pair(app, ReleasePair(pair=pair, withdrawn=True))
         await deliver(env)
         assert await list_tasks(app, ListTasks()) == []
+        assert await findings(env) == []
+
+        clock.at += 1000  # by now, a search would return the document
+        register.registered.clear()
+        assert await findings(env) == []

@@ -184,8 +184,25 @@ class Classifier:
             else:
                 self.report.find(finding)
 
-    def add_earlier_finding(self, finding: AuditFinding) -> None:
-        """Add the finding of an earlier audit to the candidates."""
+    async def _withdrawn(self, kind: str, refs: Sequence[str | None]) -> set[str]:
+        if not self._context.kind(kind).sole_writer_sides:
+            return set()
+        return await self._database.read(
+            lambda tx: withdrawn_documents(tx, self._context, filter(None, refs))
+        )
+
+    async def add_earlier_findings(self, findings: Sequence[AuditFinding]) -> None:
+        """Add the findings of an earlier audit to the candidates, unless their documents are withdrawn."""
+        for kind in dict.fromkeys(finding.kind for finding in findings):
+            own = [finding for finding in findings if finding.kind == kind]
+            withdrawn = await self._withdrawn(
+                kind, [finding.refs.get(Side.GOSUSLUGI.value) for finding in own]
+            )
+            for finding in own:
+                if finding.refs.get(Side.GOSUSLUGI.value) not in withdrawn:
+                    self._add_earlier_finding(finding)
+
+    def _add_earlier_finding(self, finding: AuditFinding) -> None:
         if finding.kind not in self.digesters:
             self.report.kinds[finding.kind] = KindCounts()
             self.digesters[finding.kind] = Digester(self._context.kind(finding.kind))
@@ -214,9 +231,7 @@ class Classifier:
             ]
             counts.increment("level", len(batch) - len(others))
             batch = others
-        if kind.sole_writer_sides:
-            refs = [ref for item in batch if (ref := item.refs[Side.GOSUSLUGI])]
-            withdrawn = await self._database.read(lambda tx: withdrawn_documents(tx, self._context, refs))
+        if withdrawn := await self._withdrawn(kind.name, [item.refs[Side.GOSUSLUGI] for item in batch]):
             counts.former += sum(
                 item.refs[Side.GOSUSLUGI] in withdrawn for item in batch if item.what != "orphan"
             )

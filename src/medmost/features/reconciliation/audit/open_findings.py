@@ -96,8 +96,7 @@ async def recheck(app: App, rows: Sequence[StoredFinding]) -> None:
         lambda tx: audit_findings.bases(tx, {owner.pair for owner in _owners(tx, earlier).values()})
     )
     classifier = Classifier(app.context, app.database, app.systems)
-    for finding in earlier:
-        classifier.add_earlier_finding(finding)
+    await classifier.add_earlier_findings(earlier)
     confirmed = (await classifier.confirm((0.0, 0.0))).findings
     missed = await plan(app.context, app.database, app.systems, confirmed)
 

@@ -293,9 +293,14 @@ async def _confirm_earlier_findings(app: App, report: AuditReport) -> None:
     """Add the findings of earlier audits that still exist, although their ranges were not read this time."""
     classifier = Classifier(app.context, app.database, app.systems)
     known = {finding.identity for finding in report.findings}
-    for finding in await app.database.read(partial(_latest_findings, kinds=report.partial)):
-        if finding.identity not in known and finding.what not in ("document_lost", "slot_leaked"):
-            classifier.add_earlier_finding(finding)
+    earlier = await app.database.read(partial(_latest_findings, kinds=report.partial))
+    await classifier.add_earlier_findings(
+        [
+            finding
+            for finding in earlier
+            if finding.identity not in known and finding.what not in ("document_lost", "slot_leaked")
+        ]
+    )
     confirmed = await classifier.confirm()
     for finding in confirmed.findings:
         if finding.identity not in known:

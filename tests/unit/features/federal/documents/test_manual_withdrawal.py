@@ -4,6 +4,7 @@ import pytest
 
 from medmost.features.daily_work.tasks.schemas import ListTasks
 from medmost.features.daily_work.tasks.service import list_tasks
+from medmost.features.reconciliation.audit import open_findings
 from medmost.features.reconciliation.audit.compare import audit
 from medmost.features.records.pairs.release_service import release_pair
 from medmost.features.records.pairs.schemas import ReleasePair
@@ -22,9 +23,9 @@ CHANGES = {
 }
 
 
-async def findings(env):
-    systems = {side: poller.system for side, poller in env.engine.pollers.items()}
-    report = await audit(env.context, env.database, systems, ["result"], no_progress, pauses=(0, 0, 0))
+async def findings(app):
+    report = await audit(app.context, app.database, app.systems, ["result"], no_progress, pauses=(0, 0, 0))
+    await open_findings.track(app, report, report.findings)
     return [finding.what for finding in report.findings]
 
 
@@ -34,6 +35,7 @@ async def test_confirmed_withdrawal_leaves_no_task_or_finding(tmp_path, change):
     clock = ManualClock()
     async with clinic(tmp_path, clock=clock, remd=register.at(tmp_path), editions={"result": ["75"]}) as env:
         app = operator_app(env, tmp_path)
+        app.systems = {side: poller.system for side, poller in env.engine.pollers.items()}
         register.connect(env)
         ref = env.emias.put("result", record("result"))
         await deliver(env)
@@ -48,12 +50,13 @@ async def test_confirmed_withdrawal_leaves_no_task_or_finding(tmp_path, change):
         await deliver(env)
         assert [task.cause for task in await list_tasks(app, ListTasks())] == ["not_withdrawn"]
 
-        assert await findings(env) in (["outdated_copy"], ["misplaced_copy"])
+        assert await findings(app) in (["outdated_copy"], ["misplaced_copy"])
         await release_pair(app, ReleasePair(pair=pair, withdrawn=True))
         await deliver(env)
+        await open_findings.recheck_due(app)
         assert await list_tasks(app, ListTasks()) == []
-        assert await findings(env) == []
+        assert await findings(app) == []
 
         clock.at += 1000  # by now, a search would return the document
         register.registered.clear()
-        assert await findings(env) == []
+        assert await findings(app) == []

@@ -167,8 +167,7 @@ class Scenario:
             classifier = Classifier(env.context, env.database, env.systems)
             part = Slice(task="verify", kind=self.kind, side=side.value, since_ms=0, until_ms=2**42)
             await RangeVerifier(env.context, env.database, env.systems[side], classifier, part).verify(0)
-            for finding in (await classifier.confirm((0, 0))).findings:
-                last_step.add_earlier_finding(finding)
+            await last_step.add_earlier_findings((await classifier.confirm((0, 0))).findings)
         return (await last_step.confirm((0, 0))).findings
 
     async def repair(self, findings: list[AuditFinding]) -> list[AuditFinding]:

@@ -26,3 +26,13 @@ def test_only_a_coding_with_the_label_gives_the_system() -> None:
     specialty = Specialty.parse(specialty_key({"speciality_code": 8, CODINGS: codings}))
     assert (specialty.system, specialty.codes_in(ROLE)) == ("urn:ourcodes", ["13"])
     assert specialty._replace(label="13").system == ""
+
+
+def test_title_of_a_position_is_no_code() -> None:
+    schedules = ({}, {POST: "Врач-хирург"}, {POST: "122"}, {CODINGS: "urn:ours|surgery"})
+    assert [Specialty.parse(specialty_key(item)).has_codes for item in schedules] == [
+        False,
+        False,
+        True,
+        True,
+    ]

@@ -196,7 +196,7 @@ async def test_access_prompts_for_missing_values(tmp_path: Path) -> None:
         "ИНН": ORGANIZATION["inn"],
         "Адрес Госуслуг": "http://127.0.0.1:8801",
         "Мнемоника": "OUR_MIS",
-        "Адрес веб-консоли": "https://medmost.example.ru",
+        "Внешний адрес веб-консоли": "https://medmost.example.ru",
         "Токен доступа или client_secret": "tajemstvi-0001",
         "again": ORGANIZATION["ogrn"],
     }

@@ -16,7 +16,7 @@ from medmost.domain.record import BOTH, ErasedCopy, Pair, Side, SideState
 from medmost.domain.retractions import plan_retractions, was_synchronized
 from medmost.domain.states import Hold, Presence
 from medmost.domain.summaries import summary_of
-from medmost.domain.visibility import Consent, is_on_display, shows_wrong_copy, visibility
+from medmost.domain.visibility import Consent, awaits_retraction, is_on_display, shows_wrong_copy, visibility
 
 _NOT_OWN: Final = WRONG_COPY - {Reason.RESTRICTED} | {Reason.DISPUTED}
 """The reasons why a record is not the patient's. After an erasure, no operator can decide a dispute."""
@@ -37,9 +37,16 @@ def has_wrong_copy(pair: Pair, kind: Kind, state: str, behind: str, now: float) 
     """Return whether Gosuslugi displays a copy that must be withdrawn if no new data may be sent."""
     if not (kind.personal and is_on_display(pair)):
         return False
-    if shows_wrong_copy(pair, state, behind) or (pair.disputed and was_synchronized(pair)):
+    is_wrong = shows_wrong_copy(pair, state, behind) or (pair.disputed and was_synchronized(pair))
+    if awaits_retraction(pair, state, behind) or (is_wrong and not _is_only_record(pair)):
         return True
     return Side.GOSUSLUGI in plan_retractions(pair, kind, visibility(pair, kind, Consent.MISSING), now)
+
+
+def _is_only_record(pair: Pair) -> bool:
+    """Return whether a user entered the portal's record, and the clinic never had it. It is not a copy."""
+    is_copy = pair.gosuslugi.origin or Hold.ORPHANED in pair.holds
+    return pair.emias.presence == Presence.NEVER and not is_copy
 
 
 def visit_without_values(pair: Pair, kind: Kind) -> Pair:

@@ -1056,3 +1056,16 @@ def test_only_a_wrong_copy_outlasts_an_erasure_besides_upcoming_visits():
     removal = erasure.removal_of(2, VISIT, ErasedCopy("visit", "g1", 3, ""))
     visible = visibility(removal, VISIT, Consent.MISSING)
     assert writes_of(plan_retractions(removal, VISIT, visible, BEFORE)) == {Side.GOSUSLUGI: "delete"}
+
+
+@pytest.mark.parametrize("reason", ["misplaced", "disputed"])
+def test_erasure_keeps_a_rejected_booking_that_only_the_portal_has(reason):
+    pair = visit(ENDED_BY_CLINIC | {"status": "rejected"}, NEVER, **{reason: True})
+    pair.emias.create_sent = True
+    assert not erasure.has_wrong_copy(pair, VISIT, "ambiguous", "", BEFORE)
+    pair.gosuslugi.origin = "mm-1"  # medmost has made it
+    assert erasure.has_wrong_copy(pair, VISIT, "ambiguous", "", BEFORE)
+
+
+def test_erasure_removes_a_misplaced_booking_that_has_no_answer_yet():
+    assert erasure.has_wrong_copy(visit({}, NEVER, misplaced=True), VISIT, "ambiguous", "G", BEFORE)

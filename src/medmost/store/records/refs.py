@@ -20,6 +20,8 @@ from medmost.store.transaction import (
 
 RefLocation = tuple[int | None, int | None]
 """The ID of a record's pair, and the version of its tombstone if the record is unknown."""
+RefRow = tuple[str, str, str, int | None, int | None, int | None]
+_COLUMNS = "kind, side, ref, pair, gone_version, gone_modified"
 _FIRST_REFS = "FROM alias WHERE kind = ? AND side = ? ORDER BY ref LIMIT ?"
 
 
@@ -178,7 +180,7 @@ def save(
     If the refs are expected to be `new`, other writers are not blocked. If one of them exists after all, the
     backend restarts the unit of work with the exclusive lock.
     """
-    insert = "INSERT INTO alias (kind, side, ref, pair, gone_version, gone_modified) VALUES (?,?,?,?,?,?)"
+    insert = f"INSERT INTO alias ({_COLUMNS}) VALUES (?,?,?,?,?,?)"
     values = [(*row, tombstone_times.get(row[:3])) for row in rows]
     if new and creates_by_key(tx):
         tx.executemany(insert, sorted(values))  # a fixed order prevents deadlocks
@@ -226,3 +228,12 @@ def of_pair(tx: Transaction, pair: int, side: str) -> list[str]:
     """Return the current and the previous refs of a pair on one side."""
     query = "SELECT ref FROM alias WHERE pair = ? AND side = ? ORDER BY ref"
     return [ref for (ref,) in tx.execute(query, (pair, side))]
+
+
+def rows_of_pairs(tx: Transaction, pairs: Sequence[int]) -> list[RefRow]:
+    """Return the current and the previous refs of these pairs, in the form that `restore` takes."""
+    return list(query_in(tx, f"SELECT {_COLUMNS} FROM alias WHERE pair IN (?…)", (), pairs))
+
+
+def restore(tx: Transaction, rows: Sequence[RefRow]) -> None:
+    save(tx, [row[:5] for row in rows], tombstone_times={row[:3]: row[5] for row in rows})

@@ -64,6 +64,8 @@ def erase(
     lock_exclusive(tx)
     visits, wrong_copies = find_unfinished(tx, context, patients)
     ids = [row.pair.id for row in visits]
+    # A moved visit's original has the pair's origin ID, so it would look like a second record if forgotten.
+    visit_refs = refs.rows_of_pairs(tx, ids)
     # A new link must not pair a removed copy again, because its deletion would look like the citizen's.
     marks = erasure.erase(
         tx, context.cipher, patients, name=name, at=at, by=by, unpaired={*ids, *wrong_copies}
@@ -75,6 +77,7 @@ def erase(
         replan(work, row)
         check_later(work, row)
     work.save()  # the rules of `finish` would record the patient's number again
+    refs.restore(tx, visit_refs)
     erasure.use_next_key(tx, context.cipher, ids)
     remove_copies(tx, context, wrong_copies.values())
     return marks, tuple(wrong_copies.values())

@@ -24,7 +24,7 @@ from medmost.domain.wait_reasons import (
     DOCUMENT_WAIT_REASONS,
     WaitReason,
 )
-from medmost.features.reconciliation.audit.schemas import UNSENT
+from medmost.features.reconciliation.audit.schemas import MISSING_AT, UNSENT
 from medmost.store.records import causes, conflicts, deliveries, gaps, pair_queries, pairs, patients
 from medmost.store.records import refs as record_refs
 from medmost.store.transaction import Transaction
@@ -186,6 +186,9 @@ def explain_difference(
         return None, list(fields)
     if known_pair.awaits_repair or (has_gone_back and known_pair.state == PairState.WITHHELD):
         return None, list(fields)
+    # A restore has lost the copy, so a write to it has failed. Only a repair creates it again.
+    if known_pair.state == PairState.REFUSED and _has_lost_copy(kind, what, known_pair):
+        return None, list(fields)
     if known_pair.state in OPEN_STATES:
         return open_state(kind, known_pair), []
     if waiting_for := _awaited_step(kind, known_pair):
@@ -199,6 +202,12 @@ def explain_difference(
     if what.startswith("missing") and known_pair.conflicts:
         return "conflict", []
     return None, list(fields)
+
+
+def _has_lost_copy(kind: Kind, what: str, known_pair: KnownPair) -> bool:
+    """Return whether Gosuslugi lacks a copy that the pair has, and has reported no deletion."""
+    has_copy = known_pair.refs[Side.GOSUSLUGI] is not None and not known_pair.has_deletion
+    return what == MISSING_AT[Side.GOSUSLUGI] and kind.is_remote(Side.GOSUSLUGI) and has_copy
 
 
 def open_state(kind: Kind, known_pair: KnownPair) -> str:

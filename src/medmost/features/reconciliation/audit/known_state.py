@@ -186,10 +186,9 @@ def explain_difference(
         return None, list(fields)
     if known_pair.awaits_repair or (has_gone_back and known_pair.state == PairState.WITHHELD):
         return None, list(fields)
-    # A restore has lost the copy, so a write to it has failed. Only a repair creates it again.
-    if known_pair.state == PairState.REFUSED and _has_lost_copy(kind, what, known_pair):
-        return None, list(fields)
-    if known_pair.state in OPEN_STATES:
+    # After a restore, a write to the lost copy fails. Only a repair creates the copy again.
+    is_lost = known_pair.state == PairState.REFUSED and _has_lost_copy(kind, what, known_pair)
+    if known_pair.state in OPEN_STATES and not is_lost:
         return open_state(kind, known_pair), []
     if waiting_for := _awaited_step(kind, known_pair):
         return waiting_for, []

@@ -38,15 +38,22 @@ def has_wrong_copy(pair: Pair, kind: Kind, state: str, behind: str, now: float) 
     if not (kind.personal and is_on_display(pair)):
         return False
     is_wrong = shows_wrong_copy(pair, state, behind) or (pair.disputed and was_synchronized(pair))
-    if awaits_retraction(pair, state, behind) or (is_wrong and not _is_only_record(pair)):
-        return True
-    return Side.GOSUSLUGI in plan_retractions(pair, kind, visibility(pair, kind, Consent.MISSING), now)
+    return is_wrong or _needs_retraction(pair, kind, now)
 
 
-def _is_only_record(pair: Pair) -> bool:
-    """Return whether a user entered the portal's record, and the clinic never had it. It is not a copy."""
+def needs_operator(pair: Pair, kind: Kind, state: str, behind: str, now: float) -> bool:
+    """Return whether a wrong copy is a user's own entry, which the clinic never had and which is answered.
+
+    Deleting it would lose the only record, so its task continues instead.
+    """
     is_copy = pair.gosuslugi.origin or Hold.ORPHANED in pair.holds
-    return pair.emias.presence == Presence.NEVER and not is_copy
+    if is_copy or pair.emias.presence != Presence.NEVER:
+        return False
+    return not (awaits_retraction(pair, state, behind) or _needs_retraction(pair, kind, now))
+
+
+def _needs_retraction(pair: Pair, kind: Kind, now: float) -> bool:
+    return Side.GOSUSLUGI in plan_retractions(pair, kind, visibility(pair, kind, Consent.MISSING), now)
 
 
 def visit_without_values(pair: Pair, kind: Kind) -> Pair:
@@ -91,6 +98,6 @@ def removal_of(id_: int, kind: Kind, copy: ErasedCopy) -> Pair:
         gosuslugi=SideState(ref=copy.ref, version=copy.version, presence=Presence.HERE, create_sent=True),
         emias=SideState(presence=Presence.GONE),
         holds={Hold.REASSIGNED},
-        retraction="failed" if kind.channel == "remd" else None,
+        retraction="failed" if kind.channel == "remd" or copy.needs_operator else None,
         erased_copy=copy,
     )

@@ -1058,14 +1058,22 @@ def test_only_a_wrong_copy_outlasts_an_erasure_besides_upcoming_visits():
     assert writes_of(plan_retractions(removal, VISIT, visible, BEFORE)) == {Side.GOSUSLUGI: "delete"}
 
 
-@pytest.mark.parametrize("reason", ["misplaced", "disputed"])
-def test_erasure_keeps_a_rejected_booking_that_only_the_portal_has(reason):
-    pair = visit(ENDED_BY_CLINIC | {"status": "rejected"}, NEVER, **{reason: True})
-    pair.emias.create_sent = True
-    assert not erasure.has_wrong_copy(pair, VISIT, "ambiguous", "", BEFORE)
-    pair.gosuslugi.origin = "mm-1"  # medmost has made it
-    assert erasure.has_wrong_copy(pair, VISIT, "ambiguous", "", BEFORE)
+REJECTED_BOOKING = ENDED_BY_CLINIC | {"status": "rejected"}
 
 
-def test_erasure_removes_a_misplaced_booking_that_has_no_answer_yet():
-    assert erasure.has_wrong_copy(visit({}, NEVER, misplaced=True), VISIT, "ambiguous", "G", BEFORE)
+@pytest.mark.parametrize(
+    ("portal", "clinic", "flags", "behind", "expected"),
+    [
+        (REJECTED_BOOKING, NEVER, {}, "", True),
+        (REJECTED_BOOKING, NEVER, {}, "E", False),  # a read-back is pending
+        (REJECTED_BOOKING, NEVER, {"holds": {Hold.ORPHANED}}, "", False),
+        (REJECTED_BOOKING, {}, {}, "", False),
+        ({}, NEVER, {}, "", False),  # it has no answer yet
+    ],
+)
+def test_erasure_leaves_only_an_answered_booking_to_an_operator(portal, clinic, flags, behind, expected):
+    pair = visit(portal, clinic, misplaced=True, **flags)
+    assert erasure.has_wrong_copy(pair, VISIT, "ambiguous", behind, BEFORE)
+    assert erasure.needs_operator(pair, VISIT, "ambiguous", behind, BEFORE) is expected
+    pair.gosuslugi.origin = "mm-1"
+    assert not erasure.needs_operator(pair, VISIT, "ambiguous", behind, BEFORE)

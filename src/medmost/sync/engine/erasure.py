@@ -9,7 +9,13 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable
 from typing import NamedTuple
 
-from medmost.domain.erasure import has_wrong_copy, is_upcoming_visit, removal_of, visit_without_values
+from medmost.domain.erasure import (
+    has_wrong_copy,
+    is_upcoming_visit,
+    needs_operator,
+    removal_of,
+    visit_without_values,
+)
 from medmost.domain.record import BOTH, ErasedCopy, RegistryEntry, Side
 from medmost.domain.states import DocumentState
 from medmost.store import erasure
@@ -47,14 +53,16 @@ def find_unfinished(tx: Transaction, context: Context, patients: Collection[byte
 def _describe(tx: Transaction, context: Context, row: PairRow, patients: Collection[bytes]) -> ErasedCopy:
     pair = row.pair
     ref = pair.gosuslugi.ref or ""
-    is_document = context.declared_kind(pair.kind).channel == "remd" and ref.isdecimal()
+    kind = context.declared_kind(pair.kind)
+    is_document = kind.channel == "remd" and ref.isdecimal()
     entries = [
         RegistryEntry(document.contents.emdr_id, document.uid)
         for document in (documents.of_pair(tx, context.cipher, int(ref)) if is_document else ())
         if document.state is DocumentState.REGISTERED and document.patient in patients
     ]
     clinic = clinic_of(row) or clinics.of_pairs(tx, [pair.id]).get(pair.id, "")
-    return ErasedCopy(pair.kind, ref, pair.gosuslugi.version, clinic, tuple(entries))
+    is_manual = needs_operator(pair, kind, row.state, row.behind, context.clock.now())
+    return ErasedCopy(pair.kind, ref, pair.gosuslugi.version, clinic, tuple(entries), is_manual)
 
 
 def erase(

@@ -100,9 +100,15 @@ def repair_pairs(
     work.load(task.pair for task in tasks)
     for task in tasks:
         row = work.rows.get(task.pair)
-        if row is not None and not row.pair.closed and not row.pair.hold and not row.pair.disputed:
+        if row is None:
+            continue
+        is_repairable = not (row.pair.closed or row.pair.hold)
+        if is_repairable and not row.pair.disputed:
             _repair_pair(work, row, task)
-        elif row is not None:
+        # The citizen has reported a record whose copy is lost. The report blocks a new copy.
+        elif is_repairable and Side.GOSUSLUGI in task.lost:
+            _repair_pair(work, row, RepairTask(task.pair, lost=[Side.GOSUSLUGI]))
+        else:
             replan(work, row)  # an earlier release may have left a copy that must be retracted
     finish(work)
     kinds = stages.stages(tx)

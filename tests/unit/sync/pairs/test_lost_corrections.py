@@ -7,6 +7,8 @@ import pytest
 from medmost.domain.record import Side
 from medmost.features.reconciliation.audit.compare import audit
 from medmost.features.reconciliation.audit.repair import repair
+from medmost.store.channels.citizen_reports import Topic
+from support.memory.citizen import citizen_pages, session_of
 from support.memory.clinic import FIRST
 from support.memory.patients import records, result
 
@@ -30,6 +32,7 @@ async def repair_all(clinic):
     report = await audit(env.context, env.database, env.systems, ["result"], lambda *_: None, pauses=(0,))
     await repair(env.context, env.database, env.systems, report.findings)
     await clinic.sync()
+    return [finding.what for finding in report.findings]
 
 
 def conclusions(env):
@@ -51,3 +54,13 @@ async def test_repair_does_not_create_the_lost_copy_of_a_restricted_result(clini
     await repair_all(clinic)
     assert conclusions(env) == []
     assert await env.states("result") == {"level": 1, "withheld": 1}
+
+
+async def test_repair_ends_the_finding_of_a_reported_result_without_a_new_copy(clinic, card):
+    env = clinic.env
+    await change_lost_copy(clinic)
+    pages, session = citizen_pages(env), session_of(env, FIRST, "1")
+    for record in (await pages.policy_history(session, 0, "ru")).flowed:
+        await pages.report(session, 0, record.id, Topic.NOT_MINE, "")
+    assert [await repair_all(clinic), await repair_all(clinic)] == [["missing_at_gosuslugi"], []]
+    assert conclusions(env) == []

@@ -319,6 +319,21 @@ def test_states_under_review_explain_any_difference(state: str):
     assert explain_difference(KINDS["policy"], "differing", ["phone"], known_pair(state)) == (state, [])
 
 
+def test_failed_write_does_not_explain_a_lost_copy():
+    def explain(pair, kind=KINDS["result"], what="missing_at_gosuslugi"):
+        return explain_difference(kind, what, [], pair)[0]
+
+    refused = known_pair("refused")
+    assert explain(refused) is None
+    assert explain(known_pair("ambiguous")) == "ambiguous"
+    assert {
+        explain(refused, what="missing_at_emias"),
+        explain(refused, with_channels(MAPPINGS, {"result": "remd"})["result"].kind),
+        explain(msgspec.structs.replace(refused, has_deletion=True)),
+        explain(msgspec.structs.replace(refused, refs=refused.refs | {Side.GOSUSLUGI: None})),
+    } == {"refused"}
+
+
 def test_invalid_state_explains_only_an_invalid_record():
     assert explain_difference(KINDS["policy"], "invalid", ["phone"], known_pair("invalid")) == ("invalid", [])
     assert explain_difference(KINDS["policy"], "missing_at_emias", [], known_pair("invalid")) == (None, [])

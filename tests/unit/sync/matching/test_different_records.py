@@ -12,6 +12,8 @@ from support.memory.app import MASTER_KEY, memory_env
 from support.memory.patients import ANNA, BORIS, document, records, register_patients, visit
 from support.memory.upgrades import run_step
 
+pytestmark = pytest.mark.slow
+
 G, E = Side.GOSUSLUGI, Side.EMIAS
 SKIN_TEST = {"infection": "Туберкулёз", "dose": 1, "series": None}
 DIFFERENT = {

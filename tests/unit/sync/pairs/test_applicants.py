@@ -40,6 +40,8 @@ from support.memory.clinic import ANNA, FIRST, SECOND, ZOYA, Clinic
 from support.memory.patients import document, result, stops
 from support.memory.upgrades import run_step
 
+pytestmark = pytest.mark.slow
+
 BASIS = "art. 6"
 ACCOUNT = 1000300001
 RECEIVED, GRANTED, REFUSED = 2, 3, 4

@@ -29,6 +29,8 @@ from support.memory.fhir_upgrade import AUDIT
 from support.memory.patients import ANNA, document, records, register_patients, stops
 from support.memory.upgrades import run_step
 
+pytestmark = pytest.mark.slow
+
 DAYS = [datetime.now(UTC).date() + timedelta(days) for days in (2, 3, 4)]
 TIMES = list(product(DOCTORS, range(len(DAYS))))
 """The doctor and the day of every slot."""

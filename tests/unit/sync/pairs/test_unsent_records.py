@@ -40,6 +40,8 @@ from support.memory.citizen import citizen_pages, operator_app, session_of
 from support.memory.patients import ANNA, BORIS, document, records, register_patients, visit
 from support.memory.upgrades import run_step
 
+pytestmark = pytest.mark.slow
+
 NONE = {"vaccination": "none", "policy": "none"}
 
 

@@ -31,6 +31,8 @@ from support.memory.fhir_clinic import (
 from support.memory.fhir_upgrade import AUDIT
 from support.memory.upgrades import run_step
 
+pytestmark = pytest.mark.slow
+
 DURING = {"encounter": ref("Encounter/e")}
 NUMBER = {"system": "urn:cases", "value": "7"}
 

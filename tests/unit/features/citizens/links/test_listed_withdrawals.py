@@ -19,6 +19,8 @@ from support.memory.app import ManualClock, memory_env
 from support.memory.citizen import default_terms
 from support.memory.clinic import ANNA, FIRST, SECOND, ZOYA, Clinic
 
+pytestmark = pytest.mark.slow
+
 HEADER = ["ЕСИА", "Полис", "Согласие", "Дата подписания", "Дата отзыва", "Статус"]
 
 

@@ -20,6 +20,8 @@ from support.console.server import console_env, policy
 from support.memory.app import mappings
 from support.memory.patients import records, result
 
+pytestmark = pytest.mark.slow
+
 CAUSES = {
     "name": {"title": "Антитела к ВИЧ 1/2"},
     "code": {"code": "A26.06.049"},

@@ -32,6 +32,8 @@ from support.documents.samples import NSI, samples
 from support.fakes.remd import Register
 from support.memory.app import ManualClock
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture
 def renderings(monkeypatch) -> list[object]:

@@ -34,6 +34,8 @@ from support.fakes.remd import Register
 from support.memory import fhir_clinic as fhir
 from support.memory import unannounced_clinic
 
+pytestmark = pytest.mark.slow
+
 
 def app_of(env, folder, channels=CHANNELS, forward=""):
     gosuslugi = SimpleNamespace(remd=RemdSettings(), fer=FerSettings(forward=forward), channels=channels)

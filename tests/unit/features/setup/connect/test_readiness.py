@@ -23,6 +23,8 @@ from medmost.mapping.compiler import KindMapping
 from medmost.systems.adapter.id_lookups import _comparable
 from support.fakes.plain_clinic import CITIZEN, CLINIC_OID, LISTS, PlainClinic
 
+pytestmark = pytest.mark.slow
+
 Row = dict[str, Any]
 
 

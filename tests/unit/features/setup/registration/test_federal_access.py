@@ -19,6 +19,8 @@ from medmost.features.setup.registration.questions import read_answers, validate
 from medmost.features.setup.registration.service import RegistrationStatus, apply_answers
 from medmost_stand.auth.credentials import ecdsa_pair
 
+pytestmark = pytest.mark.slow
+
 REQUIRED = {
     "organization.name": "Пробная поликлиника",
     "organization.ogrn": "1027700132195",

@@ -148,7 +148,9 @@ class ChangeFeed:
                     pending = Page((), page.cursor)
         except MedmostError:
             if pending is not None:
-                yield pending
+                # Values that were read with their reports make empty pages, but passing them is progress.
+                has_moved = pending.cursor.get("parts") != (cursor or {}).get("parts")
+                yield replace(pending, scanned=pending.scanned or int(has_moved))
                 if is_stored:
                     has_room = len(cycle.earlier) < MAX_CACHED_VERSIONS
                     last_reads[kind] = (

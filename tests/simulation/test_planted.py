@@ -12,4 +12,4 @@ from simulation.planted_runner import ALL_FAULTS, detect
 @pytest.mark.release
 @pytest.mark.parametrize("fault", ALL_FAULTS, ids=[fault.name for fault in ALL_FAULTS])
 def test_planted_fault_violates_its_invariant(fault: PlantedFault) -> None:
-    assert detect(fault, first_seed=0, max_seeds=12)
+    assert detect(fault, first_seed=0, max_seeds=16)

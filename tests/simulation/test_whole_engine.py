@@ -35,11 +35,6 @@ QUICK_READ_PLANS = {
     "short silent faults": silent_plan(0),
     "long silent faults": silent_plan(1),
 }
-KNOWN_LIMITS = {
-    # The restored clinic gives a lost visit's ID to another patient, and edits that visit before medmost
-    # reads it. That looks like a re-filed visit, so the lost visit's copy is withdrawn (docs/en/limits.md).
-    "restores": ["lost: метка 17 is missing from a system"],
-}
 
 
 @pytest.fixture(scope="module")
@@ -62,9 +57,10 @@ def test_regression_seed_passes(seed: int, directory: Path) -> None:
 
 @pytest.mark.parametrize("name", QUICK_READ_PLANS)
 @pytest.mark.ci_variants(first=1)
+@pytest.mark.filterwarnings("ignore:coroutine .* was never awaited")  # in a killed process's `finally`
 def test_invariants_hold_with_quick_reads(name: str, directory: Path) -> None:
     result = run_plan(replace(QUICK_READ_PLANS[name], quick_seconds=5.0), directory)
-    assert result.problems == KNOWN_LIMITS.get(name, [])
+    assert not result.problems
     assert result.quick_reads > 20
 
 

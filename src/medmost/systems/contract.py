@@ -94,6 +94,7 @@ class Page(msgspec.Struct, frozen=True):
     skipped: int = 0  # the number of rows that the cursor has passed although they could not be read
     joined: int = 1  # the number of the server's pages that this one contains
     lead_seconds: float = 0.0  # how long before the caller asked for it the page was requested
+    checkpoint: str = ""  # how far a list got among other entries before an error, the same on every read
 
 
 class Write(msgspec.Struct, frozen=True, kw_only=True):

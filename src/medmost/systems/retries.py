@@ -117,7 +117,7 @@ async def _resuming(
     while True:
         try:
             async for page in pages_after(position):
-                if (end := end_of(page)) and end not in passed:
+                if (end := _end_of(page)) and end not in passed:
                     passed.add(end)
                     retries.record_progress()
                 position = page.cursor or None
@@ -129,7 +129,7 @@ async def _resuming(
             return
 
 
-def end_of(page: Page) -> str:
+def _end_of(page: Page) -> str:
     """Identify the point that a page has reached, so that reading it again is no progress."""
     if page.observations:
         return page.observations[-1].ref

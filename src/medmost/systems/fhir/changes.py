@@ -149,8 +149,7 @@ class ChangeFeed:
         except MedmostError:
             if pending is not None:
                 # Values that were read with their reports make empty pages, but passing them is progress.
-                has_moved = pending.cursor.get("parts") != (cursor or {}).get("parts")
-                yield replace(pending, scanned=pending.scanned or int(has_moved))
+                yield replace(pending, checkpoint=pending.cursor.get("parts", ""))
                 if is_stored:
                     has_room = len(cycle.earlier) < MAX_CACHED_VERSIONS
                     last_reads[kind] = (

@@ -57,7 +57,6 @@ def test_regression_seed_passes(seed: int, directory: Path) -> None:
 
 @pytest.mark.parametrize("name", QUICK_READ_PLANS)
 @pytest.mark.ci_variants(first=1)
-@pytest.mark.filterwarnings("ignore:coroutine .* was never awaited")  # in a killed process's `finally`
 def test_invariants_hold_with_quick_reads(name: str, directory: Path) -> None:
     result = run_plan(replace(QUICK_READ_PLANS[name], quick_seconds=5.0), directory)
     assert not result.problems

@@ -45,7 +45,8 @@ async def sync_differences(systems: Systems, linked: Collection[str]) -> list[st
         diff = compare(collection, exported["gosuslugi"][collection], exported["emias"][collection])
         for (g, e), fields in diff.differing.items():
             if g not in planted_refs["gosuslugi"] and e not in planted_refs["emias"]:
-                differences.append(f"{collection} {g} / {e}: {', '.join(fields)} differ")
+                records = (exported["gosuslugi"][collection][g], exported["emias"][collection][e])
+                differences.append(f"{collection} {g} / {e}: {', '.join(fields)} differ in {records}")
         for system in SYSTEMS:
             unlinked = _unlinked_refs(system, collection, exported[system][collection], linked)
             emias_only = unlinked | _rescheduled_refs(exported, collection) if system == "emias" else set()

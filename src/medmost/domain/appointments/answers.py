@@ -123,6 +123,10 @@ def cancellation_note(reason: Message) -> str:
     return _CANCELLATION_NOTE.format(reason=reason).ru
 
 
+def has_cancellation_note(text: str | None) -> bool:
+    return _CANCELLATION_NOTE.ru.partition("{")[0] in (text or "")
+
+
 def with_note(comment: str | None, note: str) -> str | None:
     """Return a comment that ends with this note and contains no earlier one."""
     return f"{without_notes(comment) or ''} {note}".strip() or None

@@ -108,12 +108,17 @@ def is_patient_identified(work: WorkingSet, row: PairRow) -> bool:
 
 def has_note(context: Context, pair: Pair) -> bool:
     """Return whether the comment of a booking contains the answer to a declined request."""
+    comment = shown_comment(context, pair)
+    return comment != without_notes(comment)
+
+
+def shown_comment(context: Context, pair: Pair) -> str | None:
+    """Return the comment of a booking as the citizen sees it, including medmost's note."""
     mapping = context.mappings[pair.kind]
     name = mapping.kind.rejected_move_field
     if name is None or (doc := pair.gosuslugi.doc) is None:
-        return False
-    comment = mapping.read_field(name, Side.GOSUSLUGI, doc).fields.get(name)
-    return bool(comment != without_notes(comment))
+        return None
+    return mapping.read_field(name, Side.GOSUSLUGI, doc).fields.get(name)
 
 
 def note_new_booking(work: WorkingSet, pair: Pair, kind: Kind) -> None:

@@ -224,3 +224,28 @@ async def test_cancellation_before_the_first_comparison_of_a_moved_visit_is_answ
     env.gosuslugi.edit("visit", copy, **{"Статус записи": "Отменена"})
     await clinic.wait_minutes(3)
     assert visits(env, Side.EMIAS) == [(FIRST, 13, "cancelled")]
+
+
+@pytest.mark.parametrize("ending", ["canceled", "deleted", "canceled by both"])
+async def test_ended_visit_does_not_say_that_its_cancellation_was_declined(clinic, card, ending):
+    env = clinic.env
+    ref = env.emias.put("visit", visit(Side.EMIAS, FIRST, 11))
+    await clinic.wait_minutes(1)
+    (copy,) = env.gosuslugi.refs("visit")
+    comment = env.gosuslugi.doc("visit", copy)["Комментарий"]
+    env.emias.reject_writes("visit")
+    env.gosuslugi.edit("visit", copy, **{"Статус записи": "Отменена"})
+    await clinic.wait_minutes(15)
+    note = answers.cancellation_note(answers.CHANGE_NOT_ACCEPTED)
+    assert env.gosuslugi.doc("visit", copy)["Комментарий"] == f"{comment} {note}"
+    if ending == "deleted":
+        env.emias.remove("visit", ref)
+    else:
+        env.emias.edit("visit", ref, status="CANCELLED")
+    if ending == "canceled by both":
+        env.gosuslugi.edit("visit", copy, **{"Статус записи": "Отменена"})
+    writes = len(env.gosuslugi.written("visit"))
+    await clinic.wait_minutes(3)
+    assert visits(env, Side.GOSUSLUGI) == [(FIRST, 11, "cancelled")]
+    assert env.gosuslugi.doc("visit", copy)["Комментарий"] == ("" if ending == "deleted" else comment)
+    assert len(env.gosuslugi.written("visit")) == writes + 1

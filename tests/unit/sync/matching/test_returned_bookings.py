@@ -22,6 +22,8 @@ from support.memory.app import MemoryEnv, memory_env
 from support.memory.patients import ANNA, records, register_patients, visit
 from support.memory.systems import both_systems
 
+pytestmark = pytest.mark.slow
+
 AT_CLINIC = [(9, "booked", "second"), (10, "booked", "first")]
 REJECTED = (9, "rejected", "first")
 

@@ -21,6 +21,8 @@ from support.memory.unannounced_clinic import (
     synchronized,
 )
 
+pytestmark = pytest.mark.slow
+
 
 def save(world, id_, value):
     world.clinic.add("results", id_, sample("result") | {"documentId": f"doc-{id_}"}, days=0)

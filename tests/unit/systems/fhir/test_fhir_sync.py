@@ -30,6 +30,8 @@ from support.memory.fhir_clinic import (
     report,
 )
 
+pytestmark = pytest.mark.slow
+
 
 async def gosuslugi_docs(app: MemoryEnv, kind: str) -> list[dict[str, Any]]:
     await app.synchronize()

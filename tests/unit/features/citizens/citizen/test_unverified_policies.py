@@ -27,6 +27,8 @@ from support.memory.clinic import ANNA, FIRST, SECOND, THIRD, VERA, ZOYA, Clinic
 from support.memory.faults import rejection
 from support.memory.patients import document
 
+pytestmark = pytest.mark.slow
+
 CHILD = ANNA | {"first_name": "Ия", "birth_date": "2020-02-02", "snils": VERA["snils"]}
 NEWBORN = ANNA | {"first_name": "Новорожденная"}
 NOT_CONFIRMED = "MM-LINK-NOT-CONFIRMED"

@@ -17,6 +17,8 @@ from support.console.server import app_of
 from support.fakes.fer_hub import ANNA, BORIS, CLINIC, OTHER_CLINIC, at, booking_env, record
 from support.memory.app import ManualClock
 
+pytestmark = pytest.mark.slow
+
 HERE = "г. Москва, ул. Большая Полянка, д. 1, корп. 2"
 THERE = "ул. Дальняя, 90"
 MOVED = ("cancelled", f"Приём перенесён. Новое место: Филиал, {THERE}")

@@ -24,6 +24,8 @@ from support.memory.app import ManualClock
 from support.signing_keys import ecdsa_files
 from support.stored_links import all_links
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.mark.slow
 async def test_document_waits_indefinitely_for_the_doctors_signature(tmp_path: Path) -> None:

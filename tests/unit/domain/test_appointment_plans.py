@@ -12,7 +12,6 @@ from medmost.domain import decisions, erasure, pairing
 from medmost.domain.appointments import answers, notices
 from medmost.domain.appointments.plans import answer_blocked, merge_appointment
 from medmost.domain.appointments.requests import (
-    is_ending,
     is_reopened,
     settle,
     settle_stored,
@@ -373,20 +372,6 @@ def test_request_is_settled_once_neither_system_has_a_booking(portal, clinic, ou
         pair = visit(portal, clinic, is_settled=was_settled)
         settle(pair, VISIT)
         assert pair.is_settled is expected
-
-
-@pytest.mark.parametrize(
-    ("portal", "clinic", "outcomes"),
-    [
-        (BOOKED, CANCELLED, [True, True]),
-        (BOOKED, DELETED, [True, True]),
-        (CANCELLED, CANCELLED, [True, False]),
-        (CANCELLED, DELETED, [False, False]),
-        (CANCELLED, BOOKED, [False, False]),
-    ],
-)
-def test_visit_is_ending_until_its_copy_has_followed(portal, clinic, outcomes):
-    assert [is_ending(visit(portal, clinic, is_settled=flag), VISIT) for flag in (False, True)] == outcomes
 
 
 def test_cancellation_note_is_told_from_a_move_note():

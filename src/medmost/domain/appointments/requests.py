@@ -43,14 +43,6 @@ def _forget_ending(pair: Pair, kind: Kind) -> None:
             state.baseline = (state.baseline or {}) | {name: booked}
 
 
-def is_ending(pair: Pair, kind: Kind) -> bool:
-    """Return whether the clinic has ended the visit, and the pair is not yet settled on a canceled copy."""
-    if _phase_of(kind, pair.emias) is not Phase.ENDED:
-        return False
-    is_unsettled = not pair.is_settled and pair.emias.presence == Presence.HERE
-    return is_unsettled or _phase_of(kind, pair.gosuslugi) is not Phase.ENDED
-
-
 def is_reopened(pair: Pair, kind: Kind) -> bool:
     return pair.is_settled and _phase_of(kind, pair.emias) is Phase.BOOKED
 

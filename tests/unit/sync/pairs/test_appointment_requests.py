@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from importlib import import_module
 
+import msgspec
 import pytest
 
 from medmost.domain.appointments import answers
@@ -226,26 +227,72 @@ async def test_cancellation_before_the_first_comparison_of_a_moved_visit_is_answ
     assert visits(env, Side.EMIAS) == [(FIRST, 13, "cancelled")]
 
 
-@pytest.mark.parametrize("ending", ["canceled", "deleted", "canceled by both"])
-async def test_ended_visit_does_not_say_that_its_cancellation_was_declined(clinic, card, ending):
+CANCELLATION = {"Статус записи": "Отменена"}
+
+
+@pytest.fixture
+async def declined(clinic, card):
+    """The IDs of a visit and of its copy, which says that the clinic declined its cancellation."""
     env = clinic.env
     ref = env.emias.put("visit", visit(Side.EMIAS, FIRST, 11))
     await clinic.wait_minutes(1)
     (copy,) = env.gosuslugi.refs("visit")
-    comment = env.gosuslugi.doc("visit", copy)["Комментарий"]
     env.emias.reject_writes("visit")
-    env.gosuslugi.edit("visit", copy, **{"Статус записи": "Отменена"})
+    env.gosuslugi.edit("visit", copy, **CANCELLATION)
     await clinic.wait_minutes(15)
-    note = answers.cancellation_note(answers.CHANGE_NOT_ACCEPTED)
-    assert env.gosuslugi.doc("visit", copy)["Комментарий"] == f"{comment} {note}"
-    if ending == "deleted":
-        env.emias.remove("visit", ref)
-    else:
-        env.emias.edit("visit", ref, status="CANCELLED")
-    if ending == "canceled by both":
-        env.gosuslugi.edit("visit", copy, **{"Статус записи": "Отменена"})
-    writes = len(env.gosuslugi.written("visit"))
+    env.emias.accept_all_writes()
+    assert "[Отмена отклонена" in env.gosuslugi.doc("visit", copy)["Комментарий"]
+    return ref, copy
+
+
+@pytest.mark.parametrize("by_both", [False, True])
+async def test_ended_visit_does_not_say_that_its_cancellation_was_declined(clinic, declined, by_both):
+    env = clinic.env
+    ref, copy = declined
+    env.emias.edit("visit", ref, status="CANCELLED")
+    if by_both:
+        env.gosuslugi.edit("visit", copy, **CANCELLATION)
     await clinic.wait_minutes(3)
     assert visits(env, Side.GOSUSLUGI) == [(FIRST, 11, "cancelled")]
-    assert env.gosuslugi.doc("visit", copy)["Комментарий"] == ("" if ending == "deleted" else comment)
-    assert len(env.gosuslugi.written("visit")) == writes + 1
+    assert env.gosuslugi.doc("visit", copy)["Комментарий"] == env.emias.doc("visit", ref)["comment"]
+
+
+async def test_attended_visit_still_says_that_its_cancellation_was_declined(clinic, declined):
+    ref, copy = declined
+    clinic.env.emias.edit("visit", ref, status="NOSHOW")
+    await clinic.wait_minutes(3)
+    assert visits(clinic.env, Side.GOSUSLUGI) == [(FIRST, 11, "noshow")]
+    assert "[Отмена отклонена" in clinic.env.gosuslugi.doc("visit", copy)["Комментарий"]
+
+
+async def test_move_that_crosses_the_clinics_cancellation_keeps_its_note(clinic, declined):
+    env = clinic.env
+    ref, copy = declined
+    env.emias.edit("visit", ref, status="CANCELLED")
+    env.gosuslugi.put("visit", visit(Side.GOSUSLUGI, FIRST, 13), copy)
+    await clinic.wait_minutes(3)
+    assert visits(env, Side.GOSUSLUGI) == [(FIRST, 11, "cancelled")]
+    assert "[Перенос на" in env.gosuslugi.doc("visit", copy)["Комментарий"]
+
+
+@pytest.mark.parametrize("portal", ["rejects", "ignores"])
+async def test_note_that_the_portal_keeps_is_removed_only_once(clinic, declined, portal, monkeypatch):
+    env = clinic.env
+    ref, copy = declined
+    comment = env.gosuslugi.doc("visit", copy)["Комментарий"]
+    write = env.gosuslugi.write
+    removals = []
+
+    async def keep_comment(request):
+        if request.doc["Комментарий"] != comment:
+            removals.append(request)
+            assert len(removals) < 5
+            if portal == "rejects":
+                env.gosuslugi.reject_writes("visit", times=1)
+        return await write(msgspec.structs.replace(request, doc=request.doc | {"Комментарий": comment}))
+
+    monkeypatch.setattr(env.gosuslugi, "write", keep_comment)
+    env.emias.edit("visit", ref, status="CANCELLED")
+    await clinic.wait_minutes(3)
+    assert visits(env, Side.GOSUSLUGI) == [(FIRST, 11, "cancelled")]
+    assert (len(removals), await env.states("visit")) == (1, {"level": 1})

@@ -296,3 +296,23 @@ async def test_note_that_the_portal_keeps_is_removed_only_once(clinic, declined,
     await clinic.wait_minutes(3)
     assert visits(env, Side.GOSUSLUGI) == [(FIRST, 11, "cancelled")]
     assert (len(removals), await env.states("visit")) == (1, {"level": 1})
+
+
+async def test_note_goes_although_another_update_precedes_the_granted_cancellation(clinic, declined):
+    env = clinic.env
+    ref, copy = declined
+    env.emias.reject_writes("visit")
+    env.gosuslugi.put("visit", visit(Side.GOSUSLUGI, FIRST, 13), copy)
+    await clinic.wait_minutes(15)
+    env.emias.accept_all_writes()
+    env.gosuslugi.edit("visit", copy, **CANCELLATION)
+    env.emias.edit("visit", ref, roomNumber="7")
+    await env.engine.poll_once(["visit"])
+    env.emias.drop_responses()
+    for side in (Side.EMIAS, Side.GOSUSLUGI):
+        await env.engine.deliverers[side].run_until_idle(0.0)
+    shown = env.gosuslugi.doc("visit", copy)
+    assert (shown["Кабинет"], "[Перенос на" in shown["Комментарий"]) == ("7", True)
+    await clinic.wait_minutes(3)
+    assert visits(env, Side.EMIAS) == [(FIRST, 11, "cancelled")]
+    assert env.gosuslugi.doc("visit", copy)["Комментарий"] == env.emias.doc("visit", ref)["comment"]

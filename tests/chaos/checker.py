@@ -196,6 +196,11 @@ def without_declined_cancellation(visit: Body) -> Body:
     return {**visit, "Комментарий": comment.removesuffix(note).strip() or None}
 
 
+def _is_canceled_result(collection: str, body: Body) -> bool:
+    """Return whether a record is a canceled result in EMIAS."""
+    return collection == "results" and body.get("status") == "CANCELLED"
+
+
 def read(collection: str, body: Body, side: int) -> tuple[tuple[Any, ...], tuple[Any, ...]]:
     """Return a record's natural key and its other fields in canonical form.
 
@@ -204,6 +209,8 @@ def read(collection: str, body: Body, side: int) -> tuple[tuple[Any, ...], tuple
     if collection == "requests":
         return _request(body, side)
     body = without_declined_cancellation(body)
+    if _is_canceled_result(collection, body):  # a copy of it must have no values
+        body = {**body, "conclusion": None, "documentUrl": None, "observations": []}
     key, values = (
         tuple(_parse_value(_get_path(body, names[side]), value_format, side) for names, value_format in part)
         for part in RULES[collection]
@@ -321,8 +328,10 @@ def _is_rejected(portal: Snapshot, collection: str, ref: str) -> bool:
 
 
 def _is_clinic_only(clinic: Snapshot, collection: str, ref: str, linked: Collection[str]) -> bool:
-    """Return whether a record stays in EMIAS, because its policy is not linked or it was rescheduled."""
+    """Return whether a record gets no copy: it is unlinked, a rescheduled visit or a canceled result."""
     record = clinic.records[collection][ref]
+    if _is_canceled_result(collection, record):
+        return True  # a copy that differs is still reported, because it has no match
     return collection in PERSONAL and (
         _patient(record) not in linked or record.get("movedTo") in clinic.records[collection]
     )

@@ -45,6 +45,7 @@ def own_postgresql(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[s
 
 @pytest.mark.parametrize("broker", ["rabbitmq", "kafka"])
 @pytest.mark.ci_variants(first=1)
+@pytest.mark.timeout(600)  # a run that stalls needs more than the default to report its differences
 async def test_killed_workers_lose_and_duplicate_nothing(
     tmp_path: Path,
     own_postgresql: tuple[str, Path],

@@ -9,7 +9,7 @@
 name: medmost
 
 x-medmost: &medmost
-  image: ${MEDMOST_IMAGE:-medmost:0.12.0} # a new release has a new tag, so the old image remains for a rollback
+  image: ${MEDMOST_IMAGE:-medmost:0.13.0} # a new release has a new tag, so the old image remains for a rollback
   restart: unless-stopped # a frozen process exits by itself
   init: true # forwards signals and reaps the processes of secret and signing commands
   stop_grace_period: 60s # in-flight requests are completed

@@ -1,3 +1,3 @@
 """Continuous two-way synchronization between Gosuslugi and EMIAS."""
 
-__version__ = "0.12.0"
+__version__ = "0.13.0"

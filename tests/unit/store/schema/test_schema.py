@@ -67,6 +67,15 @@ def test_upgrade_backs_up_database(tmp_path: Path) -> None:
         assert database.execute("SELECT value FROM setting WHERE name = 'mode'").fetchone() == ("before",)
 
 
+def test_upgrade_from_the_latest_release_changes_the_format_and_keeps_the_data(tmp_path: Path) -> None:
+    path = tmp_path / "state.db"
+    older_state(path, "0064")
+    upgrade.upgrade(path, keep_copy=False)
+    assert upgrade.revision(path) > max(upgrade.RELEASES)
+    with closing(sqlite3.connect(path)) as database:
+        assert database.execute("SELECT value FROM setting WHERE name = 'mode'").fetchone() == ("before",)
+
+
 def test_upgrade_counts_the_existing_documents(tmp_path: Path) -> None:
     path = tmp_path / "state.db"
     older_state(path, "0061")
@@ -132,7 +141,9 @@ def test_current_database_opens_without_importing_alembic(tmp_path: Path) -> Non
     assert subprocess.run([sys.executable, "-c", script, str(path)], check=False, timeout=30).returncode == 0
 
 
-@pytest.mark.parametrize(("revision", "release"), [("0016", "0.1.0"), ("0034", "0.2.0"), (None, None)])
+@pytest.mark.parametrize(
+    ("revision", "release"), [("0016", "0.1.0"), ("0034", "0.2.0"), ("0064", "0.12.0"), (None, None)]
+)
 def test_upgrade_records_the_previous_release(tmp_path: Path, revision, release) -> None:
     path = tmp_path / "state.db"
     if revision:

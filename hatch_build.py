@@ -1,7 +1,5 @@
 """Compile the translation catalogs: as a Hatch build hook, or with `python hatch_build.py`."""
 
-from __future__ import annotations
-
 import os
 from datetime import UTC, datetime
 from pathlib import Path

@@ -3,8 +3,6 @@
 Usage: `make bench ARGS="--only NAME --json FILE"`.
 """
 
-from __future__ import annotations
-
 import argparse
 import sys
 from collections.abc import Callable, Iterator, Mapping

@@ -5,8 +5,6 @@
 The sets are generated inside the database, which is not timed. The comparison is the production code.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import resource

@@ -1,7 +1,5 @@
 """A minimal implementation of ingest on PostgreSQL, which is the ceiling for `postgresql.absorb`."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Mapping, Sequence
 from typing import Any

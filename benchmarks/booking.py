@@ -3,8 +3,6 @@
 The time is measured from the request envelope to the response envelope.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import statistics

@@ -4,8 +4,6 @@ The benchmarks of both run alternately, so their ratio is reliable even if the a
 other commit gets its own worktree and virtual environment, which are removed afterward.
 """
 
-from __future__ import annotations
-
 import math
 import statistics
 import subprocess

@@ -1,7 +1,5 @@
 """The CPU time that it takes to accept a large GOST-signed document."""
 
-from __future__ import annotations
-
 import base64
 import statistics
 import time

@@ -1,7 +1,5 @@
 """Encryption and decryption of one side of a pair, compared with plain AES-GCM."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 

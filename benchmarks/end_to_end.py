@@ -3,8 +3,6 @@
 They run against the simulator and are compared with direct requests to it.
 """
 
-from __future__ import annotations
-
 import asyncio
 import tempfile
 import time

@@ -4,8 +4,6 @@ Both services run at the same time and get the same requests in turns, so other 
 On PostgreSQL, the time includes that of the service's database connections.
 """
 
-from __future__ import annotations
-
 import asyncio
 import statistics
 import time

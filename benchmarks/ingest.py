@@ -1,7 +1,5 @@
 """Ingest of a page of policies, compared with a plain upsert of as many blobs of the same size."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import sqlite3

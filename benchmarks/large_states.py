@@ -3,8 +3,6 @@
 The benchmark measures CPU time, so other processes on the machine do not distort the result.
 """
 
-from __future__ import annotations
-
 import asyncio
 import resource
 import sqlite3

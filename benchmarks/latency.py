@@ -1,7 +1,5 @@
 """The latency from a user's edit in one system to its arrival in the other, under sustained load."""
 
-from __future__ import annotations
-
 import asyncio
 import statistics
 import subprocess

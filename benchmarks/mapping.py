@@ -9,8 +9,6 @@ speed of the core during the same rounds. An idle core from 2023 runs 42 to 44 m
 loop per second, and a busy one fewer than 40 million.
 """
 
-from __future__ import annotations
-
 import hashlib
 import math
 import time

@@ -3,8 +3,6 @@
 Implementations are compared by running them alternately in one process and taking the median of their rounds.
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import re

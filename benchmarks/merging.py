@@ -1,7 +1,5 @@
 """The three-way merge of policies, compared with a plain equality check of both sides."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from copy import deepcopy
 

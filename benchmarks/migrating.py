@@ -3,8 +3,6 @@
 The benchmarks use only commands, so they can measure any release. Other load has little effect on them.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterator
 

@@ -4,8 +4,6 @@ The benchmarks use only commands, so they can measure any release. CPU times inc
 the start of the command.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import tempfile

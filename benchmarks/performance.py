@@ -3,8 +3,6 @@
 Each table is written as soon as it has been measured. Run this on an idle machine.
 """
 
-from __future__ import annotations
-
 import argparse
 import math
 import os

@@ -4,8 +4,6 @@ The server from `make services` is used if its URL is set in the environment. Ot
 runs for the duration of the benchmark.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import subprocess

@@ -5,8 +5,6 @@ used if their URLs are set in the environment. Otherwise, temporary brokers run 
 benchmark.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import subprocess

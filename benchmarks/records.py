@@ -6,8 +6,6 @@ patronymics, 34,000 birth dates, 5,800 issue dates, 400 clinics and 8 insurers. 
 and email addresses are unique.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import date, timedelta
 from random import Random

@@ -1,7 +1,5 @@
 """The cost of reading all policies from both systems again if none has changed."""
 
-from __future__ import annotations
-
 import resource
 import sqlite3
 import subprocess

@@ -1,7 +1,5 @@
 """The effect of a key rotation on concurrent deliveries."""
 
-from __future__ import annotations
-
 import asyncio
 import statistics
 import time

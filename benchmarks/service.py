@@ -1,7 +1,5 @@
 """A running medmost service between the systems of a generated city, driven through its control socket."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 import subprocess

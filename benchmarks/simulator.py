@@ -1,7 +1,5 @@
 """The simulator in a subprocess, and a direct HTTP client that provides the ceilings."""
 
-from __future__ import annotations
-
 import os
 import socket
 import subprocess

@@ -1,7 +1,5 @@
 """The run time of commands, compared with the startup time of an empty interpreter."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """The throughput of creates on PostgreSQL with one, two and four workers, and the locking between them."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """The throughput and memory use of streaming a synthetic data set."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

@@ -6,8 +6,6 @@ in `city.json`. Override any of them, for example with `--set visits_a_year=8`. 
 `make bench-documents` in the same way, with `documents.json` and `--documents FILE`.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import math

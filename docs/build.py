@@ -4,8 +4,6 @@ Without arguments, the script writes the files. With ``--check``, it writes noth
 committed file is out of date. In both modes, it exits with 1 if a catalog is missing a description.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import re

@@ -3,8 +3,6 @@
 A page marks each block with `<!-- figures: NAME -->` and `<!-- /figures -->`.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import runpy

@@ -4,8 +4,6 @@ Names, types and defaults come from the program. Descriptions come from the comm
 catalogs in `src/medmost/i18n/reference/`.
 """
 
-from __future__ import annotations
-
 import inspect
 import json
 import re

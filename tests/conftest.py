@@ -1,7 +1,5 @@
 """Hooks and fixtures shared by all tests."""
 
-from __future__ import annotations
-
 import asyncio
 import atexit
 import gc

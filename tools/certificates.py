@@ -1,7 +1,5 @@
 """A throwaway certificate authority and a certificate for 127.0.0.1, so that test servers can use TLS."""
 
-from __future__ import annotations
-
 import datetime as dt
 import ipaddress
 import os

@@ -5,8 +5,6 @@ running process continues to use the build that it was started from. This script
 library.
 """
 
-from __future__ import annotations
-
 import argparse
 import fcntl
 import os

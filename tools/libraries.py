@@ -7,8 +7,6 @@ be far behind its latest version. Anything that cannot be looked up is reported 
 The exit code is 0 if all deadlines are met, and 1 otherwise.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import subprocess

@@ -3,8 +3,6 @@
 The unit tests of a module's layer must detect its mutants. The exit code is 1 if they detect fewer than 90%.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import os

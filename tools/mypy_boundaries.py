@@ -6,8 +6,6 @@
 The checks need types, because other classes have attributes with the same names.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from pathlib import Path
 

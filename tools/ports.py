@@ -4,8 +4,6 @@ Both ranges are below the ephemeral range. An ephemeral port that is chosen in a
 outgoing connection before the server starts, even by the one that checks whether it has started.
 """
 
-from __future__ import annotations
-
 import atexit
 import random
 import socket

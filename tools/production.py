@@ -5,8 +5,6 @@ simulator's code and libraries. The release, the container image and `make produ
 with the dependencies in `requirements/production.txt`.
 """
 
-from __future__ import annotations
-
 import argparse
 import tomllib
 from pathlib import Path

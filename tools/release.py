@@ -8,8 +8,6 @@ The exit code is 0 on success, 1 if the release was built but a library update i
 tools/libraries.py), and 2 if the checkout is not ready for a release.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import os

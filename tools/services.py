@@ -19,8 +19,6 @@ PostgreSQL refuses to run as root and the unprivileged user may not have access 
 are never looked up or killed by name.
 """
 
-from __future__ import annotations
-
 import argparse
 import fcntl
 import json

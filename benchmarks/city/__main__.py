@@ -5,8 +5,6 @@ needs about 10 KB of temporary disk space per pair. `deploy/sizing.py --results 
 from the JSON file.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import os

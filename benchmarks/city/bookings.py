@@ -6,8 +6,6 @@ rate. Finally, EMIAS becomes the bottleneck. The benchmark starts its own Postgr
 See docs/dev/benchmarks.md.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import os

@@ -3,8 +3,6 @@
 The client shares the machine with medmost, so it searches a response as bytes and does not validate it.
 """
 
-from __future__ import annotations
-
 import asyncio
 import re
 import time

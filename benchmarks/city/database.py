@@ -1,7 +1,5 @@
 """A temporary PostgreSQL server that counts its statements."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from collections.abc import Iterator

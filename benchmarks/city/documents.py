@@ -4,8 +4,6 @@ Usage: `make bench-documents ARGS="--json deploy/documents.json"`. Each release 
 `deploy/sizing.py` derives its estimates for documents from the JSON file.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import os

@@ -1,7 +1,5 @@
 """The city's clinics on a third-party FHIR server, behind a proxy that counts the requests."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import AsyncIterator, Iterable
 from itertools import islice

@@ -1,7 +1,5 @@
 """A medmost installation between the city's systems, and the resources that its processes use."""
 
-from __future__ import annotations
-
 import asyncio
 import csv
 import os

@@ -3,8 +3,6 @@
 Usage: `python -m benchmarks.city.latency --pairs 100000`. The benchmark starts its own PostgreSQL server.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import os

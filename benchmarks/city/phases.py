@@ -1,7 +1,5 @@
 """The phases of the benchmark. Each returns its figures and raises `RuntimeError` if the result is wrong."""
 
-from __future__ import annotations
-
 import asyncio
 import subprocess
 import time

@@ -1,7 +1,5 @@
 """The records of a generated city. Each is the sample of its mapping with its own key, patient and dates."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass
 from datetime import date, datetime, timedelta, timezone

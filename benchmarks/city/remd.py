@@ -1,7 +1,5 @@
 """A clinic whose results become documents, its signing programs, and a REMD that responds at once."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 import subprocess

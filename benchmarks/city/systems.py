@@ -3,8 +3,6 @@
 Nothing is validated or rate limited. A create is never rejected, so a duplicate shows up in the counts.
 """
 
-from __future__ import annotations
-
 import asyncio
 import sqlite3
 import time

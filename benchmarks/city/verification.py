@@ -3,8 +3,6 @@
 Start an empty server with `tools/services.py start hapi`, and pass its URL. Runs of one size can share it.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import tempfile

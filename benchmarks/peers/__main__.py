@@ -1,7 +1,5 @@
 """Print the time that each program takes for the same job (`make bench-peers`)."""
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import os

@@ -1,7 +1,5 @@
 """A one-way bulk copy of new slots from EMIAS to Gosuslugi, timed from each program's start to its exit."""
 
-from __future__ import annotations
-
 import asyncio
 import math
 import shlex

@@ -1,7 +1,5 @@
 """Installation of the other programs, each in its own directory, with the standard package managers."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

@@ -1,7 +1,5 @@
 """A synchronization without changes, which reads both sides and writes nothing."""
 
-from __future__ import annotations
-
 import asyncio
 import shutil
 from collections.abc import Callable

@@ -3,8 +3,6 @@
 The check starts its own PostgreSQL server, of version 15 or newer. See docs/dev/scale.md.
 """
 
-from __future__ import annotations
-
 import argparse
 import logging
 import signal

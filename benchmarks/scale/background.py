@@ -1,7 +1,5 @@
 """A case for every background job, and for the engine's loops in every role."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Iterator
 from contextlib import AsyncExitStack

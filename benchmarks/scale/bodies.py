@@ -4,8 +4,6 @@ A ciphertext is bound to its row, and encrypting millions of bodies would take l
 therefore retains the ciphertext of its original, whose plaintext was recorded when medmost wrote it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path

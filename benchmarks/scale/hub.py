@@ -1,7 +1,5 @@
 """A case for each of the six requests with which the hub books a visit."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator
 from datetime import UTC, datetime, timedelta

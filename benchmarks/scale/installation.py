@@ -1,7 +1,5 @@
 """medmost, its console and the simulator in this process. No background work runs unless a case starts it."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 from collections.abc import AsyncIterator

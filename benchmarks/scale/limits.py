@@ -1,7 +1,5 @@
 """The limits of the check, and every exception to them."""
 
-from __future__ import annotations
-
 from typing import Final, NamedTuple
 
 MAX_GROWTH: Final = 3

@@ -1,7 +1,5 @@
 """Count the buffers of each statement, and the statements of each transaction that holds the global lock."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 import time

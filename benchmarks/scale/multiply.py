@@ -4,8 +4,6 @@ Each copy gets its own IDs and blind indexes. As after a migration, policies hav
 highest. The tables that grow with time get rows in proportion to the pairs.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager

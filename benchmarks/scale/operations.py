@@ -1,7 +1,5 @@
 """A case for every operation. One without an entry in `CALLS` runs with its default arguments."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from datetime import UTC, datetime, timedelta
 from functools import partial

@@ -1,7 +1,5 @@
 """A case for every route of the console that accepts GET. Forms call operations, which have their own."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import AsyncIterator, Iterator, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager

@@ -1,7 +1,5 @@
 """Cases that no table of medmost lists: the start, traffic, rare housekeeping and the database commands."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 from collections.abc import Iterator

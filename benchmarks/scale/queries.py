@@ -1,7 +1,5 @@
 """A case for every query about a whole kind, because the other cases may not reach it."""
 
-from __future__ import annotations
-
 import inspect
 import time
 from collections.abc import Callable, Iterator

@@ -1,7 +1,5 @@
 """A PostgreSQL server whose databases stay in a directory between runs."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

@@ -1,7 +1,5 @@
 """Build the states, and measure the cases on one of them."""
 
-from __future__ import annotations
-
 import asyncio
 import shutil
 import time

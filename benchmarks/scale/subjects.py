@@ -1,7 +1,5 @@
 """Find or create the objects that operations and pages need. They belong to the town, not to its copies."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Mapping
 from typing import Any, Final
 

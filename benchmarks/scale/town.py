@@ -1,7 +1,5 @@
 """The small installation whose rows are multiplied: synchronized, in a pilot, and with one patient erased."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter
 from typing import Final

@@ -1,7 +1,5 @@
 """Compare the measurements of two sizes with the limits."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator, Mapping
 from fnmatch import fnmatchcase

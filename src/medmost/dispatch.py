@@ -1,7 +1,5 @@
 """The table of all operations. Importing it loads every feature, as a service must before it starts."""
 
-from __future__ import annotations
-
 from typing import Any, Final
 
 from medmost import features

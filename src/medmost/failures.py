@@ -1,7 +1,5 @@
 """Contain unexpected exceptions, so that one record or list cannot stop the others."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Coroutine, Sequence
 from contextlib import suppress
 from functools import partial

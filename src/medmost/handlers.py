@@ -1,7 +1,5 @@
 """Discovery and execution of the function that handles a request."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Iterator, Sequence
 from functools import cache
 from importlib import import_module

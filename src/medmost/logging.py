@@ -5,8 +5,6 @@ counts. The processors in this module are the second: they mask values by key an
 exceptions without local variables.
 """
 
-from __future__ import annotations
-
 import logging
 import re
 import sys

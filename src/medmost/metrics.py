@@ -5,8 +5,6 @@ of labels and bounds their cardinality. There is no global registry: each proces
 passes it to the components that need it.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterable, Mapping
 from typing import TYPE_CHECKING, Final

@@ -1,7 +1,5 @@
 """An interruptible pause for background loops."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import suppress
 

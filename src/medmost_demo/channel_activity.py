@@ -1,7 +1,5 @@
 """Simulated activity for the federal channels: bookings through the hub and a new request status."""
 
-from __future__ import annotations
-
 from datetime import datetime
 from typing import Any
 from uuid import uuid4

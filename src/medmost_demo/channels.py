@@ -1,7 +1,5 @@
 """`medmost demo --channels`: РЭМД, КУ ФЭР, ФЕРЗЛ and СМЭВ 3 together."""
 
-from __future__ import annotations
-
 import asyncio
 import sys
 import time

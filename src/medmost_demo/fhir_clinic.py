@@ -5,8 +5,6 @@ the FHIR mappings, so the server gets the same patients with the same discrepanc
 to each other by server ID instead of policy number, so this module adds those references.
 """
 
-from __future__ import annotations
-
 import asyncio
 import sys
 from asyncio.subprocess import PIPE

@@ -1,7 +1,5 @@
 """`--fhir-data`: load the user's FHIR files into the server, synchronize them and report each outcome."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from dataclasses import dataclass, field

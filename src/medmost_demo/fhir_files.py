@@ -1,7 +1,5 @@
 """Read a directory of FHIR bundles and NDJSON files, and prepare its resources for an empty server."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections import ChainMap

@@ -1,7 +1,5 @@
 """The demo's start screen, and the choice of the citizen whose policy the visitor links."""
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from pathlib import Path
 from typing import Final

@@ -1,7 +1,5 @@
 """The simulator's adjustable clock, which uses Moscow time and generates unique timestamps."""
 
-from __future__ import annotations
-
 import time
 from datetime import UTC, datetime, timedelta, timezone
 

@@ -5,8 +5,6 @@ writes a detached signature (CMS, DER) to stdout. It uses GOST if OpenSSL has th
 The program starts once per document, so it imports libraries only when it needs them.
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import subprocess

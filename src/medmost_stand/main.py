@@ -1,7 +1,5 @@
 """The `medmost-stand` command, which runs the simulator."""
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import logging

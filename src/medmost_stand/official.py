@@ -5,8 +5,6 @@ Only the rows that the simulated data needs are included. They are marked as sam
 2026, except that edition 170 has no end date, so that the simulator can register vaccinations.
 """
 
-from __future__ import annotations
-
 from functools import cache
 from pathlib import Path
 from typing import Any

@@ -4,8 +4,6 @@ They stand in for everything that other organizations provide: addresses, creden
 dictionaries and a citizen's consent on paper.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from datetime import date
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Startup and shutdown of the simulator, with one system or both and with new or saved state."""
 
-from __future__ import annotations
-
 import contextlib
 import errno
 import fcntl

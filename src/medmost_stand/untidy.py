@@ -1,7 +1,5 @@
 """`--untidy`: EMIAS contains and accepts the incomplete and informal data that real clinics store."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from random import Random
 from typing import Any

@@ -1,7 +1,5 @@
 """Loading of a synthetic world into a system, and persistence of its population across restarts."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import asdict, dataclass, field
 from datetime import date

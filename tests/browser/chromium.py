@@ -1,7 +1,5 @@
 """Chromium with monitoring for console errors, failed requests and requests to external hosts."""
 
-from __future__ import annotations
-
 import json
 import os
 from contextlib import AsyncExitStack

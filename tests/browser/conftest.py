@@ -1,7 +1,5 @@
 """The browser that all tests of a worker process share, because starting one is expensive."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 
 import pytest

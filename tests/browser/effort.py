@@ -1,7 +1,5 @@
 """Measurement of the user's effort for a task: clicks, key presses, fields, page loads and seconds."""
 
-from __future__ import annotations
-
 import time
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """A console, a running simulator and user accounts, with one medmost and one browser for a test module."""
 
-from __future__ import annotations
-
 import sqlite3
 import time
 from collections.abc import AsyncIterator

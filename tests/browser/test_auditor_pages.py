@@ -1,7 +1,5 @@
 """An auditor downloads an audit report and searches the help."""
 
-from __future__ import annotations
-
 from contextlib import aclosing
 from io import BytesIO
 from pathlib import Path

@@ -1,7 +1,5 @@
 """A doctor reviews, downloads and signs a batch of documents, and never reaches another doctor's."""
 
-from __future__ import annotations
-
 import re
 import zipfile
 from contextlib import aclosing

@@ -1,7 +1,5 @@
 """One decision resolves all equivalent conflicts, and can be undone within a grace period."""
 
-from __future__ import annotations
-
 from contextlib import aclosing
 from pathlib import Path
 

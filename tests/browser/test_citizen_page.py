@@ -1,7 +1,5 @@
 """A citizen links a policy, views and reports records, and withdraws consent with a receipt."""
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import AsyncIterator

@@ -1,7 +1,5 @@
 """A clerk's day of double entry, using only what the console shows."""
 
-from __future__ import annotations
-
 from contextlib import aclosing
 from datetime import datetime
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The overview page in a browser: live updates, small screens, dark mode and language selection."""
 
-from __future__ import annotations
-
 import asyncio
 import math
 import re

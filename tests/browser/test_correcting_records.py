@@ -1,7 +1,5 @@
 """Users fix unreadable records in the console, by adding a code or accepting a renamed field."""
 
-from __future__ import annotations
-
 from contextlib import aclosing
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """A visitor follows the demo's three printed steps. `make pictures` also takes the manual's pictures."""
 
-from __future__ import annotations
-
 import base64
 import os
 import re

@@ -4,8 +4,6 @@ Medplum is the clinic's system, oidc-provider is the gateway, and the database i
 the portal and the certificate authority are simulated.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import re

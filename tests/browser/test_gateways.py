@@ -1,7 +1,5 @@
 """Citizens sign in through third-party OpenID Connect servers that play a gateway to ESIA."""
 
-from __future__ import annotations
-
 import os
 import re
 import uuid

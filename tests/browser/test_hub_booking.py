@@ -1,7 +1,5 @@
 """Booking as on the real Gosuslugi: the portal calls medmost through КУ ФЭР and gets the clinic's changes."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 
 import pytest

@@ -1,7 +1,5 @@
 """Open lists and records update live with other users' changes, without disturbing the user's work."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import AsyncIterator, Callable

@@ -1,7 +1,5 @@
 """An operator's shift, from signing in to printing the handover report, with the clicks and time it takes."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 
 import pytest

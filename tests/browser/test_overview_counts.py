@@ -1,7 +1,5 @@
 """Each count of the overview that calls for action opens exactly the records that it counts."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import AsyncIterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Passkeys in the console, using Chromium's virtual authenticator."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from typing import Any
 

@@ -1,7 +1,5 @@
 """A support agent finds out why a citizen does not see a record, and works on a task."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """An operator works through every fault that the simulator plants, without leaving the tasks."""
 
-from __future__ import annotations
-
 from contextlib import aclosing
 from datetime import datetime
 from pathlib import Path

@@ -1,7 +1,5 @@
 """A doctor signs documents in the browser, with a strict stand-in for CryptoPro's plug-in."""
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import json

@@ -1,7 +1,5 @@
 """Form input is preserved if the session expires or a value is invalid."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """The layout of a record's page."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

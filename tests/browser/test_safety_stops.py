@@ -1,7 +1,5 @@
 """Users release a safety stop and connect a clinic. Deletes and connections require a second user."""
 
-from __future__ import annotations
-
 from contextlib import aclosing
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """A small task displays its decision, and the controls for many records appear only if there are many."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from contextlib import aclosing
 from pathlib import Path

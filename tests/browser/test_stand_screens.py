@@ -3,8 +3,6 @@
 A citizen and a clerk make changes that medmost synchronizes, and a new organization registers for API access.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from contextlib import aclosing
 from pathlib import Path

@@ -3,8 +3,6 @@
 `make test ARGS="tests/browser/test_tasks.py -s"` prints the table.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Awaitable, Callable
 from dataclasses import dataclass, field
 

@@ -1,7 +1,5 @@
 """Two shifts share the tasks: a clinic replies, its problem returns, and it causes a safety stop."""
 
-from __future__ import annotations
-
 import re
 from contextlib import aclosing
 from datetime import datetime, timedelta

@@ -1,7 +1,5 @@
 """The wall display shows the synchronization status without a sign-in and without personal data."""
 
-from __future__ import annotations
-
 from contextlib import aclosing
 from pathlib import Path
 

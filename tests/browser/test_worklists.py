@@ -1,7 +1,5 @@
 """Shared tasks: users see each other's ownership, and a URL preserves the filters."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from dataclasses import dataclass
 

@@ -7,8 +7,6 @@ make chaos ARGS=--maintenance            restart and switch over every component
 make chaos ARGS=--replicated             kill and freeze the nodes of three-node brokers in turn
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import secrets

@@ -13,8 +13,6 @@ email address of a policy or the conclusion of a result.
 The exit code is 0 if no problems are found.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import re

@@ -1,7 +1,5 @@
 """Faults injected into workers and their servers: badly timed kills, long pauses and network failures."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import random

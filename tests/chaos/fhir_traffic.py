@@ -1,7 +1,5 @@
 """A clinic and citizens who work on a FHIR server and Gosuslugi, and the comparison with what they did."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter
 from datetime import datetime, timedelta

@@ -9,8 +9,6 @@ async with Proxy(at=5433, to=5432) as proxy:
     async with proxy.away():    # Nothing listens on the port.
 """
 
-from __future__ import annotations
-
 import asyncio
 import random
 import socket

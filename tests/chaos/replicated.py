@@ -4,8 +4,6 @@ Workers fall back to the database if the broker fails, so delivery alone would p
 cluster. During each fault, a message must also pass through it, and the relay must be publishing again.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import os

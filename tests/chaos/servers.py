@@ -1,7 +1,5 @@
 """The database and broker of a chaos run, which can be proxied, killed, restarted and wiped."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import subprocess

@@ -4,8 +4,6 @@ Two workers use PostgreSQL and each broker to synchronize two faulty systems, wh
 disconnected.
 """
 
-from __future__ import annotations
-
 import os
 import secrets
 import subprocess

@@ -1,7 +1,5 @@
 """A third-party FHIR server, wrapped in the methods of `SystemHarness` that the contract tests use."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager

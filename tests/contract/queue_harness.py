@@ -6,8 +6,6 @@ Then call `wait_until_in_sync` and check that `twice` returns an empty list.
 Methods that do not apply to the embedded queue do nothing there, and the outcome must be the same.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

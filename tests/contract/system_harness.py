@@ -1,7 +1,5 @@
 """Harnesses for both simulated systems over real sockets, using the simulator's admin API."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field

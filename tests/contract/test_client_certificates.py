@@ -1,7 +1,5 @@
 """The settings for client certificates and gateways, and the diagnosis of TLS alerts."""
 
-from __future__ import annotations
-
 import asyncio
 import socket
 import ssl

@@ -1,7 +1,5 @@
 """The clinics' counters behave the same on SQLite and PostgreSQL."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from datetime import datetime
 from pathlib import Path

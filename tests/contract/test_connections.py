@@ -1,7 +1,5 @@
 """Tests for trusted certificates, proxies and the diagnosis of connection failures."""
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import ssl

@@ -1,7 +1,5 @@
 """Tests that the manual's complete example connects a custom clinic without Python code."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Documents are listed and counted in pages, on both backends."""
 
-from __future__ import annotations
-
 from functools import partial
 
 import pytest

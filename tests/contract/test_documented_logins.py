@@ -3,8 +3,6 @@
 ЕСИА is covered by every end-to-end test, and OpenID by `e2e/security/test_openid.py`.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import ssl

@@ -1,7 +1,5 @@
 """Tests that no record is silently lost or duplicated, even if a FHIR server violates the contract."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 from typing import Any
 from urllib.parse import urlsplit

@@ -1,7 +1,5 @@
 """Months of the journal can be archived, and remain verifiable after the database has deleted them."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Callable
 from functools import partial
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Tests that listed records whose version is already stored are counted but not parsed."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Tests for the login request of each login method and the credentials in later requests."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import msgspec

@@ -1,7 +1,5 @@
 """The monthly totals agree with both systems, on SQLite and PostgreSQL."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import AsyncIterator, Callable
 from contextlib import AbstractAsyncContextManager, asynccontextmanager

@@ -1,7 +1,5 @@
 """Tests for pagination styles that the shipped systems do not use."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any

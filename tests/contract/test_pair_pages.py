@@ -1,7 +1,5 @@
 """Paged queries of pairs return what a single query would, and no statement reads much more than a page."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Callable
 from functools import partial
 from pathlib import Path

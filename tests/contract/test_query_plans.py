@@ -1,7 +1,5 @@
 """No routine work scans a table that grows with the population, on either database."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import AsyncIterator, Callable

@@ -3,8 +3,6 @@
 Most tests simulate a broker or process failure. The last ones synchronize a complete data set.
 """
 
-from __future__ import annotations
-
 import asyncio
 import gc
 import os

@@ -1,7 +1,5 @@
 """Tests for TLS certificate validation and password authentication against real servers."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Iterator
 from pathlib import Path

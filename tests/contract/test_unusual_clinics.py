@@ -1,7 +1,5 @@
 """Tests that very different clinic APIs can be connected with YAML files alone."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import msgspec

@@ -5,8 +5,6 @@ packages debootstrap, systemd-container and buildah. Trees and image layers are 
 Everything else is deleted at the end. If the machine refuses a step, the run stops with the reason.
 """
 
-from __future__ import annotations
-
 import argparse
 import fcntl
 import os

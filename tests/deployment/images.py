@@ -1,7 +1,5 @@
 """Build the images of `deploy/Dockerfile` with Buildah, on stand-in base images that need no registry."""
 
-from __future__ import annotations
-
 import os
 import shutil
 from pathlib import Path

@@ -1,7 +1,5 @@
 """A disposable Debian host with real systemd and a private network, booted from a cached tree."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import ssl

@@ -1,7 +1,5 @@
 """Check through the simulator that each new result reaches the portal exactly once."""
 
-from __future__ import annotations
-
 import json
 from collections import Counter
 

@@ -1,7 +1,5 @@
 """The life of an installation under systemd and under Compose. A scenario yields each finished step."""
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess

@@ -11,8 +11,6 @@ responds with a JSON line that contains:
     problems  the problems that a new process found afterward on a healthy disk
 """
 
-from __future__ import annotations
-
 import asyncio
 import ctypes
 import gc

@@ -5,8 +5,6 @@ Every write, truncation and sync of a short workload is a fault point. By defaul
 must fail visibly, and both systems must be in sync after a restart.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

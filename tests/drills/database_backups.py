@@ -1,7 +1,5 @@
 """Back up and restore medmost's own database as backup.md describes, in virtual time."""
 
-from __future__ import annotations
-
 import subprocess
 
 import pytest

@@ -1,7 +1,5 @@
 """The installation that every drill starts from: production code and default settings, in virtual time."""
 
-from __future__ import annotations
-
 import os
 from contextlib import contextmanager
 

@@ -1,7 +1,5 @@
 """An installation whose outside parts can fail one by one: both systems, the federal services and mail."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 import time

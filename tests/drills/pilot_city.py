@@ -1,7 +1,5 @@
 """A city of twenty clinics, for the drills of a pilot."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 from textwrap import dedent

@@ -4,8 +4,6 @@ Each assigns sequential IDs, and a restore resets the counters. Staff therefore 
 and a visit by its patient and hour.
 """
 
-from __future__ import annotations
-
 import copy
 import random
 import shutil

@@ -3,8 +3,6 @@
 Every event has its own patient, so a difference in a citizen's view names the event that was lost.
 """
 
-from __future__ import annotations
-
 import random
 from collections import defaultdict
 

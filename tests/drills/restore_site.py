@@ -1,7 +1,5 @@
 """An installation for the drills of *Recovering from data loss*, and the operator who follows that page."""
 
-from __future__ import annotations
-
 import asyncio
 import shutil
 import time

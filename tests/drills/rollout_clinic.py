@@ -1,7 +1,5 @@
 """The systems, staff and citizens of one clinic. Staff make no mistake, and do not work on weekends."""
 
-from __future__ import annotations
-
 import random
 import time
 from collections import Counter, defaultdict

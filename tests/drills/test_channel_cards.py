@@ -1,7 +1,5 @@
 """Follow *Operator's guide*, "Start a shift": a channel's card is green only after a real exchange."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

@@ -3,8 +3,6 @@
 Each case is the counterexample of one part of the rule `resume-from-cursors`, on SQLite and on PostgreSQL.
 """
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

@@ -1,7 +1,5 @@
 """Gosuslugi fails the writes of one displayed result for 77 hours, and then recovers."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from itertools import pairwise

@@ -4,8 +4,6 @@ This drill runs real commands against the simulator, because the citizen uses it
 the official ones, and the simulated REMD validates documents by the ministry's rules.
 """
 
-from __future__ import annotations
-
 import html
 import re
 import sys

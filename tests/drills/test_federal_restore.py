@@ -1,7 +1,5 @@
 """*Restore* (docs/en/backup.md) with the federal channels, whose state only medmost's database contains."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 

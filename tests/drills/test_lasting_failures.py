@@ -3,8 +3,6 @@
 The federal routes use the settings of *Going live*, "Federal channels only".
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from datetime import datetime

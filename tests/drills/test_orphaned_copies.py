@@ -1,7 +1,5 @@
 """*Restore* (docs/en/backup.md): a copy whose record the clinic deletes during the outage gets a task."""
 
-from __future__ import annotations
-
 import pytest
 
 from drills.harness import DAY, HOUR, IS_FULL

@@ -3,8 +3,6 @@
 Results go through the exchange API or through REMD. Each step is judged by the records that citizens can see.
 """
 
-from __future__ import annotations
-
 import pytest
 
 from drills.pilot_city import CLINICS, LABORATORY, NEIGHBOR, PILOT, REST, WAVE, City

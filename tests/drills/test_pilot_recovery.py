@@ -3,8 +3,6 @@
 After each procedure, no disconnected clinic's record has a first copy, and the connected waves still deliver.
 """
 
-from __future__ import annotations
-
 import asyncio
 from functools import partial
 

@@ -1,7 +1,5 @@
 """Follow *Monitoring and alerts*, "Lasting failures": what stays quiet, and what else ends an incident."""
 
-from __future__ import annotations
-
 import asyncio
 import random
 

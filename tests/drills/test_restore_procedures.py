@@ -5,8 +5,6 @@ Every case takes its backups, plays an ordinary day, meets one disaster and foll
 has each disaster and each clinic at least once.
 """
 
-from __future__ import annotations
-
 import asyncio
 import shutil
 import time

@@ -5,8 +5,6 @@ The short form has the same thresholds, but fewer patients, and trials of only v
 
 # ruff: noqa: T201  # the manual quotes the printed figures
 
-from __future__ import annotations
-
 import asyncio
 import time
 from dataclasses import dataclass

@@ -4,8 +4,6 @@ The servers from `make services` are used if their URLs are set in the environme
 unavailable, the test is skipped with the reason, or fails if MEDMOST_REQUIRE_SERVICES=1 (as in `.ci/run`).
 """
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

@@ -1,7 +1,5 @@
 """Two workers book on PostgreSQL without the global lock. A visit still has at most one open call."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from contextlib import asynccontextmanager

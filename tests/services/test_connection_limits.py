@@ -1,7 +1,5 @@
 """A deployment that allows two PostgreSQL connections for each process can start all of them."""
 
-from __future__ import annotations
-
 from contextlib import AsyncExitStack
 from urllib.parse import urlsplit
 from uuid import uuid4

@@ -1,7 +1,5 @@
 """Failover to a real PostgreSQL standby, and databases that medmost cannot use."""
 
-from __future__ import annotations
-
 import asyncio
 import shutil
 from collections.abc import AsyncIterator, Iterator

@@ -3,8 +3,6 @@
 The cost is the number of rows read, according to the server's statistics.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """`make services` starts real PostgreSQL, RabbitMQ and Kafka servers, and cleans up after them."""
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

@@ -1,7 +1,5 @@
 """Processes that share a database read the records of imported consents once."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

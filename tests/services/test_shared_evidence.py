@@ -1,7 +1,5 @@
 """Two workers on PostgreSQL share the missing values and the counts of the safety stops."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from contextlib import suppress

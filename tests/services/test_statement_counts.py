@@ -1,7 +1,5 @@
 """The statements and row writes that links and results need on PostgreSQL."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter
 from collections.abc import Awaitable, Callable

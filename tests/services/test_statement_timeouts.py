@@ -1,7 +1,5 @@
 """A statement that PostgreSQL cancels fails only its own job or request."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import asynccontextmanager
 from functools import partial

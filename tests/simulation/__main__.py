@@ -15,8 +15,6 @@
 --only TEXT   with --planted, filter bugs by name; with --kills, replay flow:fault:seed:point
 """
 
-from __future__ import annotations
-
 import argparse
 import gc
 import math

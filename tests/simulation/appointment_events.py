@@ -3,8 +3,6 @@
 The module knows only the records of the two systems. medmost synchronizes completely after each event.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from datetime import UTC, datetime
 from functools import partial

@@ -1,7 +1,5 @@
 """The invariants of rule: clinic-decides. This module imports nothing from medmost."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from simulation.documents import ENDED, REASON, TOOK_PLACE, Doc, natural_key, patient_of, slot_of, status_of

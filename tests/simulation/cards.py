@@ -3,8 +3,6 @@
 The operator releases every held policy without looking at it. The invariants are those of `identities`.
 """
 
-from __future__ import annotations
-
 import math
 from contextlib import suppress
 from types import SimpleNamespace

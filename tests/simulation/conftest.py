@@ -1,7 +1,5 @@
 """Restore the webhook clock, the logging and the system titles, which a simulation replaces globally."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

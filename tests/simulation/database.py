@@ -3,8 +3,6 @@
 Processes crash but power never fails, so commits are not synced to disk.
 """
 
-from __future__ import annotations
-
 import sqlite3
 import tempfile
 from pathlib import Path

@@ -4,8 +4,6 @@ Every value that a user enters in a tracked field is a token that is unique with
 therefore trace any value to its author, its time and its patient.
 """
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 from typing import Any

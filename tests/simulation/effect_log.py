@@ -3,8 +3,6 @@
 This module imports nothing from medmost. docs/dev/simulation.md explains the prefixes of violation messages.
 """
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from dataclasses import dataclass, field
 from typing import Any

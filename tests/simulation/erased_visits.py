@@ -3,8 +3,6 @@
 This module imports nothing from medmost.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any

@@ -1,7 +1,5 @@
 """Runs in which Gosuslugi fails every write of a few records for days, while it accepts all others."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from pathlib import Path
 from types import SimpleNamespace

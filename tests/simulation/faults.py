@@ -4,8 +4,6 @@ A plan can force a fault by name. Faults are counted by the state of the affecte
 affects only synchronized records tests very little.
 """
 
-from __future__ import annotations
-
 import random
 from collections import Counter
 from dataclasses import dataclass, field

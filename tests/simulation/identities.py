@@ -4,8 +4,6 @@ cards.
 Each run crosses midnight in Moscow, when some children turn 18. `identity_oracle` has the invariants.
 """
 
-from __future__ import annotations
-
 import math
 import random
 import sqlite3

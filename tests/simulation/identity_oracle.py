@@ -4,8 +4,6 @@ Every result and visit has a label, and only the simulation knows its owner. The
 patient as soon as medmost has read a policy that identifies that patient uniquely.
 """
 
-from __future__ import annotations
-
 import math
 from dataclasses import dataclass, field
 

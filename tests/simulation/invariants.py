@@ -4,8 +4,6 @@ docs/dev/simulation.md explains the prefixes of violation messages. This module 
 It parses documents with tests/support/field_tables.py and receives medmost's state as plain values.
 """
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from typing import Any
 

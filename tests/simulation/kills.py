@@ -5,8 +5,6 @@ killed, restarts and must synchronize both systems. The parent continues unaffec
 one recovery instead of a full run. Every fourth child is killed again during recovery.
 """
 
-from __future__ import annotations
-
 import asyncio
 import gc
 import os

@@ -3,8 +3,6 @@
 They read only the two systems, so no hold can exempt a record. This module imports nothing from medmost.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Container, Iterator
 from typing import Any

@@ -1,7 +1,5 @@
 """A gateway in virtual time that stays slow, throttled or unreliable."""
 
-from __future__ import annotations
-
 import asyncio
 import random
 from collections import Counter

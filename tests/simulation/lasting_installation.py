@@ -1,7 +1,5 @@
 """An installation with the default settings and the production connectors, in virtual time."""
 
-from __future__ import annotations
-
 import asyncio
 import random
 import shutil

@@ -5,8 +5,6 @@ run, and those of a suspended process are postponed. Executor jobs run inline as
 callbacks can run between the submission of a job and its result.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextvars
 import heapq

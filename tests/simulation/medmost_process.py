@@ -4,8 +4,6 @@ Only the transport, the clocks, the random generator and the database executors 
 database is a real SQLite file.
 """
 
-from __future__ import annotations
-
 import asyncio
 import re
 import sqlite3

@@ -4,8 +4,6 @@
 states that medmost lists, and requires a cause for each. This module imports nothing from medmost.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterator
 from typing import Any

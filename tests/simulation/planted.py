@@ -3,8 +3,6 @@
 A fault is a function that receives `patch(owner, name, value)` and installs a faulty implementation.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass

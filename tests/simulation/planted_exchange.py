@@ -1,7 +1,5 @@
 """Planted faults that each disable one rule of the exchange. Importing this module adds them to `FAULTS`."""
 
-from __future__ import annotations
-
 from functools import partial
 from typing import Any
 

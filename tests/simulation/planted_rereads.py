@@ -1,7 +1,5 @@
 """Planted faults in verification, one for each invariant of the runs with a silent clinic."""
 
-from __future__ import annotations
-
 from medmost.domain import rereads
 from medmost.domain.pairing import recreate_side
 from medmost.domain.record import Side

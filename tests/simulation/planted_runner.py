@@ -1,7 +1,5 @@
 """Run short, dense plans with a planted fault until its invariant is violated."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from functools import cache
 from importlib import import_module

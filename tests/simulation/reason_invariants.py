@@ -1,7 +1,5 @@
 """A declined request and a removed booking need a reason. This module imports nothing from medmost."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from simulation.appointment_oracle import clinic_versions

@@ -3,8 +3,6 @@
 This module imports nothing from medmost.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from email.utils import parsedate_to_datetime
 

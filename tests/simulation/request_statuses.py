@@ -3,8 +3,6 @@
 The checks read the systems' own documents, and share no code with medmost.
 """
 
-from __future__ import annotations
-
 import random
 from collections import Counter
 from datetime import datetime, timedelta, timezone

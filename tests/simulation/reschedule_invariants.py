@@ -3,8 +3,6 @@
 This module imports nothing from medmost.
 """
 
-from __future__ import annotations
-
 from simulation.documents import Doc, patient_of, slot_of, status_of
 from simulation.effect_log import EffectLog
 from simulation.system_model import Effect, SystemModel

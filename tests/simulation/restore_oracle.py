@@ -1,7 +1,5 @@
 """The invariants of runs with swaps and restores. This module imports nothing from medmost."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from dataclasses import dataclass, field
 from typing import Any

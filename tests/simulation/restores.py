@@ -4,8 +4,6 @@ A restore destroys edits and reuses IDs, so the ordinary oracle does not apply. 
 result has a label that identifies it in both systems, and `restore_oracle` checks the labels.
 """
 
-from __future__ import annotations
-
 import copy
 import random
 import sqlite3

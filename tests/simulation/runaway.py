@@ -1,7 +1,5 @@
 """End a run in which the engine loops, and name the place."""
 
-from __future__ import annotations
-
 import signal
 import traceback
 from collections.abc import Iterable, Iterator

@@ -5,8 +5,6 @@ must converge within a time limit. Finally, the run checks that idle systems rec
 patients leave no data behind and are shown only true visits. Every random choice is derived from the seed.
 """
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import hashlib

@@ -4,8 +4,6 @@ Its versions are timestamps, it deletes rows without a trace, and it can serve r
 to an account that has lost its permissions. `silent/system.yaml` describes it to medmost.
 """
 
-from __future__ import annotations
-
 from bisect import insort
 from copy import copy
 from typing import Any, NoReturn

@@ -3,8 +3,6 @@
 A result is identified by its document number, and a visit by its start, because every visit has its own hour.
 """
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Iterator
 from dataclasses import dataclass, field

@@ -4,8 +4,6 @@ With `SHORT_FAULTS`, the clinic has one fault at a time, each shorter than the c
 `LONG_FAULTS`, its faults overlap and last up to five minutes, and the network and the process fail too.
 """
 
-from __future__ import annotations
-
 import asyncio
 import math
 import random

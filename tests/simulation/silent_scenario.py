@@ -1,7 +1,5 @@
 """A scripted run against a clinic that does not announce its changes."""
 
-from __future__ import annotations
-
 from medmost.sync.rereads import promises
 from simulation.documents import STATUS
 from simulation.silent_runs import AUDIT, SilentSimulation

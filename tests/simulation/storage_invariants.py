@@ -4,8 +4,6 @@ cause.
 This module imports nothing from medmost. It receives the database contents as plain values.
 """
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Iterator
 from typing import Any

@@ -1,7 +1,5 @@
 """The HTTP APIs of the EMIAS and Gosuslugi models: routes, error formats, pagination and validation rules."""
 
-from __future__ import annotations
-
 import json
 import math
 from datetime import datetime, timedelta, timezone

@@ -3,8 +3,6 @@
 This module imports nothing from medmost, so the model cannot share a bug with the code under test.
 """
 
-from __future__ import annotations
-
 import itertools
 import math
 import time

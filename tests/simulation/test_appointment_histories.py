@@ -4,8 +4,6 @@ A history has three events after the first booking, or four with `MEDMOST_FULL=1
 copy of the previous state, with a new engine as after a restart.
 """
 
-from __future__ import annotations
-
 import os
 import pickle
 import sqlite3

@@ -1,7 +1,5 @@
 """A migration ends if a later page of a FHIR history always fails."""
 
-from __future__ import annotations
-
 import itertools
 
 import orjson

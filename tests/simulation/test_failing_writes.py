@@ -1,7 +1,5 @@
 """Writes that fail for days in the whole-engine simulation."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Labels on Encounters and Patients, missing scopes and standalone values, with the default settings."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

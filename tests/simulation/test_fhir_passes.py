@@ -1,7 +1,5 @@
 """What a pass over recent FHIR results requests and finds, in virtual time."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 import runpy

@@ -1,7 +1,5 @@
 """In the running service, a guard ends with its cause, and a notification says so (rule: guards-end)."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter
 

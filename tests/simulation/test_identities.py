@@ -1,7 +1,5 @@
 """Patient identity errors in the whole-engine simulation, checked against the true identities."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 from itertools import combinations

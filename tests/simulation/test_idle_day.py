@@ -4,8 +4,6 @@
 while it is idle. That changes no poll or write, and is ten times faster.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from dataclasses import replace
 from itertools import pairwise

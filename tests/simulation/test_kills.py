@@ -1,7 +1,5 @@
 """Crash recovery at a sample of crash points. `make simulate ARGS=--kills` tests all of them."""
 
-from __future__ import annotations
-
 import pytest
 
 from simulation.kills import ForkingSimulation, Unit, run_unit

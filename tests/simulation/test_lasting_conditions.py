@@ -4,8 +4,6 @@ By default, each condition is tried on one connector. `MEDMOST_FULL=1` tries eve
 `make test-release` tries every condition with quick reads, of which CI tries two.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 from collections import Counter

@@ -1,7 +1,5 @@
 """Mass deletions are stopped, whether they affect one clinic or are spread evenly over many."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The oracle's exemptions cover their own cases and no others."""
 
-from __future__ import annotations
-
 import copy
 from dataclasses import replace
 from types import SimpleNamespace

@@ -3,8 +3,6 @@
 The engine's per-second loops run once a minute, and the hours in which the clinic is closed are skipped.
 """
 
-from __future__ import annotations
-
 import os
 from collections import Counter
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """A list loses no row and no position when its pages time out."""
 
-from __future__ import annotations
-
 import random
 import re
 from urllib.parse import parse_qsl

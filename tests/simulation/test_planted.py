@@ -1,7 +1,5 @@
 """Check that every invariant of the whole-engine simulation can fail."""
 
-from __future__ import annotations
-
 import pytest
 
 from simulation.planted import PlantedFault

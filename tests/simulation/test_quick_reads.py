@@ -1,7 +1,5 @@
 """Quick reads (`poll.quick`) with the production connectors, in virtual time."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 import time

@@ -1,7 +1,5 @@
 """Priorities, reports and the return to full speed behind a gateway, in virtual time."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections import Counter

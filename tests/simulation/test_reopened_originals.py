@@ -1,7 +1,5 @@
 """An audit finds a visit that stands under a previous ID although polling has ignored it."""
 
-from __future__ import annotations
-
 from simulation.documents import slot_fields, status_of
 from simulation.lasting_installation import DOCTOR, installation
 

@@ -1,7 +1,5 @@
 """Swaps, a restored system and a rolled-back database in the whole-engine simulation."""
 
-from __future__ import annotations
-
 import sys
 from dataclasses import replace
 from pathlib import Path

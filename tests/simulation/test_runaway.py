@@ -1,7 +1,5 @@
 """A mistake in the engine ends a simulated run at once, and runs do not affect each other."""
 
-from __future__ import annotations
-
 import re
 import sqlite3
 import sys

@@ -1,7 +1,5 @@
 """A clinic whose changes only verification finds, in the whole-engine simulation."""
 
-from __future__ import annotations
-
 import pytest
 
 from simulation.runner import run_plan, silent_plan

@@ -1,7 +1,5 @@
 """Single faults of a clinic that does not announce its changes, on the simulated clock."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """A deletion at the portal ends a visit that was taken for deleted only if the citizen asked for that."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

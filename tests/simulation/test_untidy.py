@@ -1,7 +1,5 @@
 """Untidy clinic data in the whole-engine simulation."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 

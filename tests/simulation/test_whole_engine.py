@@ -3,8 +3,6 @@
 `make simulate` runs new seeds. Add a seed to `REGRESSIONS` if it has revealed a bug.
 """
 
-from __future__ import annotations
-
 import gc
 from collections.abc import Iterator
 from dataclasses import replace

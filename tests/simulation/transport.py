@@ -4,8 +4,6 @@ Requests and responses travel separately, and each can be lost, delayed or repla
 sent still arrives if its sender is killed.
 """
 
-from __future__ import annotations
-
 import asyncio
 from email.utils import formatdate
 from typing import TYPE_CHECKING, Any

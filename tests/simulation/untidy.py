@@ -1,7 +1,5 @@
 """Runs in which the clinic enters the simulator's untidy data. Each record must arrive exactly once."""
 
-from __future__ import annotations
-
 from collections import Counter
 
 from medmost_stand.untidy import CORRECTIONS, FLAWS, flawed

@@ -1,7 +1,5 @@
 """The workload: random actions by the users of both systems, in each system's native format."""
 
-from __future__ import annotations
-
 import random
 from collections import Counter
 from typing import TYPE_CHECKING, Any

@@ -1,7 +1,5 @@
 """A test client for ESIA login. It signs requests with the openssl command and submits the login forms."""
 
-from __future__ import annotations
-
 import base64
 import hashlib
 import re

@@ -1,7 +1,5 @@
 """An in-process simulator on free ports, and a raw HTTP client for each of its systems."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Callable, Mapping
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field

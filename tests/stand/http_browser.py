@@ -1,7 +1,5 @@
 """A minimal browser that stores cookies, follows redirects and submits the forms found on a page."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from html.parser import HTMLParser
 

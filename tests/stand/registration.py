@@ -1,7 +1,5 @@
 """Helpers for an organization that registers its own key with an empty simulator."""
 
-from __future__ import annotations
-
 import base64
 import subprocess
 from dataclasses import dataclass

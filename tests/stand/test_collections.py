@@ -1,7 +1,5 @@
 """Tests that both systems serve, validate and seed custom collections like the built-in ones."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from collections.abc import AsyncIterator

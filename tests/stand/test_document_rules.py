@@ -1,7 +1,5 @@
 """Tests that the simulated REMD enforces the ministry's validation rules, if they are available."""
 
-from __future__ import annotations
-
 import re
 from datetime import UTC, datetime
 from pathlib import Path

@@ -3,8 +3,6 @@
 A system that returns a changed schema also expects it in writes.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Tests for response faults: delays, resets, wrong versions or patients, partial batches and bad lists."""
 
-from __future__ import annotations
-
 import asyncio
 import socket
 import time

@@ -1,7 +1,5 @@
 """Tests for the simulated FER, through which a clinic system or a portal books visits over SOAP."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from typing import Any
 

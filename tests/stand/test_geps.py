@@ -1,7 +1,5 @@
 """Tests for the Gospochta mailbox API: start a search, poll it, then open messages and attachments."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from datetime import UTC, datetime, timedelta
 from typing import Any

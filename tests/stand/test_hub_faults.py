@@ -1,7 +1,5 @@
 """Tests for the faults that can be injected into the simulated FER hub, as the clinic observes them."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager

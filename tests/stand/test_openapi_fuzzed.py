@@ -1,7 +1,5 @@
 """Fuzz both systems against their OpenAPI descriptions, to find server errors and undocumented responses."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Tests for the EMIAS patient APIs (JSON-RPC, REST and the health record), based on observed clients."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from datetime import UTC, date, datetime
 from typing import Any

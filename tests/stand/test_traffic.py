@@ -1,7 +1,5 @@
 """Tests that recorded traffic contains no personal data, and that a replay reproduces the responses."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import AsyncIterator
 from datetime import date, datetime, timedelta

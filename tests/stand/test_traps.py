@@ -1,7 +1,5 @@
 """Tests that the data set contains the edge cases for record matching, each with the correct label."""
 
-from __future__ import annotations
-
 import unicodedata
 from datetime import date
 

@@ -1,7 +1,5 @@
 """Tests that simulated user activity is realistic, uses each system's schema and skips planted records."""
 
-from __future__ import annotations
-
 from collections import Counter
 from datetime import date, datetime, timedelta
 from random import Random

@@ -1,7 +1,5 @@
 """Tests for the generated data set, which is parsed with the tests' own independent field mapping."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """Tests that a data set too large for memory is generated in independent parts that do not overlap."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

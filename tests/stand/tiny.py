@@ -1,7 +1,5 @@
 """A tiny data set with two citizens, two clinics and one doctor."""
 
-from __future__ import annotations
-
 from datetime import UTC, date, datetime, timedelta
 from typing import Any
 

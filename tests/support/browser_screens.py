@@ -1,7 +1,5 @@
 """The simulator's screens in a browser."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Any
 

@@ -6,8 +6,6 @@ For each argument, one line of JSON contains the result or the error message. A 
 crashes the process. The caps count only this process, so the load of the machine does not matter.
 """
 
-from __future__ import annotations
-
 import json
 import resource
 import subprocess

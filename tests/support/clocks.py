@@ -1,7 +1,5 @@
 """Clocks that advance only when a test says so."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 
 from medmost.store.clock import StoreClock

@@ -1,7 +1,5 @@
 """A minimal configuration directory, for tests that load settings as an installation does."""
 
-from __future__ import annotations
-
 import base64
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The line with which medmost marks a corrected result, for checks that compare the clinic's own text."""
 
-from __future__ import annotations
-
 import re
 from typing import Any
 

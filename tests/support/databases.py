@@ -1,7 +1,5 @@
 """A fresh PostgreSQL database for each test, on the server from `services.brokers`."""
 
-from __future__ import annotations
-
 import itertools
 import os
 from collections.abc import Callable, Iterator

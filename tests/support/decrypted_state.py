@@ -1,7 +1,5 @@
 """Decryption of all data that a set of keys can read in a database, to search it for personal data."""
 
-from __future__ import annotations
-
 import base64
 import shutil
 import sqlite3

@@ -1,7 +1,5 @@
 """The commands in the shell blocks of the documentation."""
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Iterator

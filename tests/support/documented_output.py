@@ -5,8 +5,6 @@ complete line of its output, in the same order. `…` stands for omitted text. S
 IDs are ignored.
 """
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Mapping

@@ -3,8 +3,6 @@
 It shares no code with `medmost.mapping` or the simulator, so that a mistake in either one is detected.
 """
 
-from __future__ import annotations
-
 import re
 import unicodedata
 from collections.abc import Callable

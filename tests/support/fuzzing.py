@@ -1,7 +1,5 @@
 """Fuzzing of all operations in an OpenAPI document, and a background event loop for the server."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from collections.abc import Callable, Collection, Coroutine, Iterator

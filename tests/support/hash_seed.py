@@ -3,8 +3,6 @@
 Python reads `PYTHONHASHSEED` only at startup, so pytest restarts itself unless the variable is set.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Helpers for tests that install medmost into a new virtual environment."""
 
-from __future__ import annotations
-
 import ast
 import os
 import shutil

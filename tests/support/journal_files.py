@@ -1,7 +1,5 @@
 """Signing, exporting and checking a journal."""
 
-from __future__ import annotations
-
 import sqlite3
 from pathlib import Path
 from typing import Any

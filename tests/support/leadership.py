@@ -1,7 +1,5 @@
 """A lease that never ends."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from medmost.store.leader import Leadership

@@ -4,8 +4,6 @@ It is fast enough for every end-to-end test, because it finds only numbers and e
 formats. `support.e2e.canary` searches for all data of one patient in every encoding.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Mapping
 from pathlib import Path

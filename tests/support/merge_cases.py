@@ -1,7 +1,5 @@
 """All possible states of a field, and a harness that compares the merge with the oracle for each."""
 
-from __future__ import annotations
-
 import itertools
 from collections.abc import Iterable, Iterator, Sequence
 from datetime import UTC, datetime, timedelta

@@ -4,8 +4,6 @@ The result for a field is looked up in small tables by its changes on both sides
 combines those of its fields. Sides, owners and styles are plain strings.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from datetime import datetime, timedelta
 from typing import Any, NamedTuple

@@ -1,7 +1,5 @@
 """Databases with the schema of an earlier release."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from alembic import command

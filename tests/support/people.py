@@ -1,7 +1,5 @@
 """Fictional people for the tests of identity rules."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import msgspec

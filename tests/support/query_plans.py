@@ -4,8 +4,6 @@ A plan that uses an index can still read most of a table, so each statement is a
 with many unrelated rows, in a transaction that is rolled back.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import sqlite3

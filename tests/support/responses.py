@@ -1,7 +1,5 @@
 """Responses for tests of terminal output."""
 
-from __future__ import annotations
-
 from typing import Any, get_origin
 
 from msgspec import Struct, structs

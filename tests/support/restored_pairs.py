@@ -1,7 +1,5 @@
 """A pair in sync, and the effect of a restored record on it."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from medmost.domain.kinds import Field, Kind, Owner, Style

@@ -1,7 +1,5 @@
 """A key and a certificate of its own for tests that sign."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """A temporary PostgreSQL primary with a streaming standby, both on loopback."""
 
-from __future__ import annotations
-
 import os
 import pwd
 import shutil

@@ -1,7 +1,5 @@
 """Builds a `Status` from only the fields that a test cares about."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import msgspec

@@ -1,7 +1,5 @@
 """Make tests fail on unexpected exceptions, which medmost would otherwise log and contain."""
 
-from __future__ import annotations
-
 from medmost import failures
 
 log_failure = failures.report

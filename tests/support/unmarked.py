@@ -1,7 +1,5 @@
 """Read a result without the marks that medmost derives from its other fields and never writes to EMIAS."""
 
-from __future__ import annotations
-
 from msgspec.structs import replace
 
 from medmost.domain.marks import CONCLUSION, ROWS

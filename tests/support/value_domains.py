@@ -3,8 +3,6 @@
 `CLASSES` classifies a value by inspecting it, so that a test can detect a class that was never generated.
 """
 
-from __future__ import annotations
-
 import re
 import unicodedata
 from collections.abc import Callable, Iterator

@@ -1,7 +1,5 @@
 """Tests that logs record events without personal data."""
 
-from __future__ import annotations
-
 import json
 import logging
 

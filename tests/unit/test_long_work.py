@@ -1,7 +1,5 @@
 """Long work of pages and commands uses neither the event loop nor the reader of synchronization."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import AsyncIterator, Callable
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Tests that metrics count all events and contain no personal data."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from prometheus_client.parser import text_string_to_metric_families

@@ -4,8 +4,6 @@ This is a pytest plugin, and a program whose arguments are the number of user ac
 in two source trees, so it may use only names that both have.
 """
 
-from __future__ import annotations
-
 import gzip
 import hashlib
 import os

@@ -1,7 +1,5 @@
 """Find the changed lines of the source, and those among them that no scenario has executed."""
 
-from __future__ import annotations
-
 import inspect
 import re
 from collections.abc import Iterator, Set

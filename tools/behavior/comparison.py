@@ -1,7 +1,5 @@
 """Classify the scenarios of two trees, and describe a difference."""
 
-from __future__ import annotations
-
 import difflib
 import re
 from dataclasses import dataclass, field

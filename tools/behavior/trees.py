@@ -1,7 +1,5 @@
 """Check out the base commit, and record scenarios in a source tree."""
 
-from __future__ import annotations
-
 import gzip
 import os
 import shutil

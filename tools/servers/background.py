@@ -1,7 +1,5 @@
 """Background processes that outlive the command that started them and are stopped only by process ID."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

@@ -1,7 +1,5 @@
 """Three-node RabbitMQ and Kafka clusters on loopback. A cluster's entry has one entry per node in `nodes`."""
 
-from __future__ import annotations
-
 import base64
 import os
 import secrets

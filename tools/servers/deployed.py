@@ -1,7 +1,5 @@
 """Test servers that are configured from the files in `deploy/`: nginx, PostgreSQL and PgBouncer."""
 
-from __future__ import annotations
-
 import os
 import secrets
 import subprocess

@@ -3,8 +3,6 @@
 Each server is built once into `.services/` from its locked dependencies. Later starts reuse that build.
 """
 
-from __future__ import annotations
-
 import shutil
 from collections.abc import Callable, Mapping
 from functools import partial

@@ -7,8 +7,6 @@ secret. Its realm `esia` plays ESIA, and its realm `gateway` is a broker that al
 That realm may have only the settings that `docs/en/registration.md` names.
 """
 
-from __future__ import annotations
-
 import shutil
 from collections.abc import Callable, Mapping
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Startup of each test service, on free loopback ports and with its data in a temporary directory."""
 
-from __future__ import annotations
-
 import base64
 import os
 import secrets

@@ -1,7 +1,5 @@
 """Helpers for starting a service: finding its executable, a free port and a directory, and waiting for it."""
 
-from __future__ import annotations
-
 import os
 import pwd
 import shutil

@@ -3,8 +3,6 @@
 `systems` records the public `url` of each system and the `upstream` port on which the caller starts it.
 """
 
-from __future__ import annotations
-
 import os
 import socket
 from collections.abc import Callable, Mapping

@@ -1,7 +1,5 @@
 """HashiCorp Vault for tests: in memory, unsealed, and with a transit key named `medmost`."""
 
-from __future__ import annotations
-
 import json
 import shutil
 import urllib.request

@@ -3,8 +3,6 @@
 The provider reports the user's identity and groups, and the configuration maps groups to roles.
 """
 
-from __future__ import annotations
-
 import base64
 import secrets
 from collections.abc import Callable

@@ -5,8 +5,6 @@ and citizens each have their own instance. It knows nothing about sessions or ro
 provider's tokens.
 """
 
-from __future__ import annotations
-
 import base64
 import hashlib
 import json

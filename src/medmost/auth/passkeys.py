@@ -3,8 +3,6 @@
 A security key, a phone or the user's computer signs a challenge.
 """
 
-from __future__ import annotations
-
 import base64
 import hashlib
 import ipaddress

@@ -1,7 +1,5 @@
 """Password hashing (Argon2id with OWASP's parameters) and strength validation."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 from typing import Final

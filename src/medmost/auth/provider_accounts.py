@@ -4,8 +4,6 @@ An account that is prepared in advance has a placeholder in place of the provide
 the login name, which is not a secure identifier, so it never grants a role or all organizations.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from functools import partial

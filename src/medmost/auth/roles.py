@@ -1,7 +1,5 @@
 """Console roles and the permissions that each role grants."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from enum import StrEnum
 from typing import Final

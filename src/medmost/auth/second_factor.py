@@ -3,8 +3,6 @@
 Recovery codes are for users who have lost access to the other two.
 """
 
-from __future__ import annotations
-
 import base64
 import hashlib
 import re

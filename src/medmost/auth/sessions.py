@@ -1,7 +1,5 @@
 """Sign-in, console sessions and second-factor management."""
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 import secrets

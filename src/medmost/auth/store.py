@@ -1,7 +1,5 @@
 """Database access for console accounts and sessions."""
 
-from __future__ import annotations
-
 from typing import Final
 
 import msgspec

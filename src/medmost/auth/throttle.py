@@ -3,8 +3,6 @@
 Lockouts apply per client address, so an attacker cannot lock out a user who signs in from elsewhere.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable
 from typing import Final

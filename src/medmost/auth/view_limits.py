@@ -3,8 +3,6 @@
 If a user exceeds the limit, the user must give a reason and the security officer is notified.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Final
 

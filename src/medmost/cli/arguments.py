@@ -1,7 +1,5 @@
 """Normalization of the command line before Typer parses it."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """The only module of medmost that imports the demo. A production installation omits both."""
 
-from __future__ import annotations
-
 from medmost_demo.demo import main
 
 __all__ = ["main"]

@@ -1,7 +1,5 @@
 """The `medmost demo` command. The demo itself is in `medmost_demo`, which imports the whole application."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Annotated, Literal
 

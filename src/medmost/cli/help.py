@@ -4,8 +4,6 @@ Help texts are the commands' English docstrings and `help` arguments. They are t
 are displayed, so that other commands do not load the catalog.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any, Final
 

@@ -1,7 +1,5 @@
 """Lazy command loading. Only the invoked command is imported and built, which reduces startup time."""
 
-from __future__ import annotations
-
 import copy
 import inspect
 from collections.abc import Collection

@@ -1,7 +1,5 @@
 """A fast path for `medmost status` that queries the running service without importing other commands."""
 
-from __future__ import annotations
-
 import os
 import sys
 from collections.abc import Sequence

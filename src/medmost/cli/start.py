@@ -3,8 +3,6 @@
 Users and monitoring systems call `status` most often, so it is handled before the full CLI is imported.
 """
 
-from __future__ import annotations
-
 import atexit
 import gc
 import os

@@ -1,7 +1,5 @@
 """The root command group and top-level error handling. Invalid usage prints one line and exits with 2."""
 
-from __future__ import annotations
-
 import os
 import sys
 from difflib import get_close_matches

@@ -1,7 +1,5 @@
 """The credentials that an installation needs: those that its clinic system and its channels use."""
 
-from __future__ import annotations
-
 import base64
 import secrets
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """The initial configuration that `medmost init` creates: commented settings files and a new key."""
 
-from __future__ import annotations
-
 import base64
 import os
 import secrets

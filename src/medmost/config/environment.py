@@ -1,7 +1,5 @@
 """Detection of misspelled environment variables, so that users can be warned that they have no effect."""
 
-from __future__ import annotations
-
 import difflib
 from collections.abc import Iterator, Mapping
 from typing import Any, get_origin

@@ -1,7 +1,5 @@
 """Collection of configuration errors, each with its file, line, key and the allowed values."""
 
-from __future__ import annotations
-
 import re
 import tomllib
 from pathlib import Path

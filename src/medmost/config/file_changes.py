@@ -3,8 +3,6 @@
 Secrets and the text of the consent are not compared, because a running service reads them again.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 from hashlib import sha256

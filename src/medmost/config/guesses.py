@@ -1,7 +1,5 @@
 """The unconfirmed guesses that `medmost system draft` leaves in system files and mappings."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from pathlib import Path

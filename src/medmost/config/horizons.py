@@ -1,7 +1,5 @@
 """Resolve the `horizon` settings against the mappings, which define the date fields of each kind."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from medmost.domain.errors import Fatal

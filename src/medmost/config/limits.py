@@ -5,8 +5,6 @@ the same name as the setting in the configuration files, and takes precedence un
 performs no I/O. `sync.engine.live_settings` stores and applies the overrides.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, Final
 

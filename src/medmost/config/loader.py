@@ -1,7 +1,5 @@
 """Loads a `Config` from `medmost.toml`, `systems.toml` and the environment."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from pathlib import Path

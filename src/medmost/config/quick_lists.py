@@ -1,7 +1,5 @@
 """The lists of the clinic's system that can get quick reads (`poll.quick`), and the requests for each."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 

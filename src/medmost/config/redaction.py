@@ -1,7 +1,5 @@
 """Redaction of secrets from the configuration, for display."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

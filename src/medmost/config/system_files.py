@@ -1,7 +1,5 @@
 """Lookup and validation of the system definitions and kind mappings that a configuration uses."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator, Mapping
 from functools import reduce

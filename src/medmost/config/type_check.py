@@ -1,7 +1,5 @@
 """Structural validation of the settings, which reports unknown keys, missing keys and invalid types."""
 
-from __future__ import annotations
-
 import difflib
 from collections.abc import Callable
 from pathlib import Path

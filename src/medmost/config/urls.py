@@ -1,7 +1,5 @@
 """Parsing and validation of URLs that may contain credentials, such as database, broker and proxy URLs."""
 
-from __future__ import annotations
-
 from urllib.parse import SplitResult, quote, urlsplit
 
 from medmost.translation import gettext as _

@@ -3,8 +3,6 @@
 The installation's present state and counts are not limited, because the wall display shows them to anyone.
 """
 
-from __future__ import annotations
-
 from typing import Any, Final
 
 from litestar.exceptions import PermissionDeniedException

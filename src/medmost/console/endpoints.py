@@ -1,7 +1,5 @@
 """Endpoints for other programs: health checks, metrics, status and webhooks."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from litestar import Request, Response, get, post

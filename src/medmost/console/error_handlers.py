@@ -4,8 +4,6 @@ API clients receive problem+json (RFC 9457) with a stable error code, in Russian
 an error page or a redirect.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Any, Final
 from urllib.parse import urlencode

@@ -4,8 +4,6 @@ Each entry maps a method and path to an operation and lists the fields that clie
 need a custom handler are defined in the features' `api` and `*_api` modules.
 """
 
-from __future__ import annotations
-
 from typing import Annotated, Final, Literal
 
 from litestar.params import QueryParameter

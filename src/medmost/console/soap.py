@@ -1,7 +1,5 @@
 """HTTP routes for medmost's SOAP endpoints. Each endpoint authorizes and handles its own requests."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import Any
 

@@ -10,8 +10,6 @@ key rotation, it is also encrypted as a single AES block and followed by one mor
 `crypto.data_keys`).
 """
 
-from __future__ import annotations
-
 import hmac
 import os
 import threading

@@ -4,8 +4,6 @@ Initially, everything is derived from the master key. A key rotation gives the d
 key. `DataKeys` retains the previous keys that are still needed for decryption or verification.
 """
 
-from __future__ import annotations
-
 import hashlib
 import secrets
 from collections.abc import Iterable

@@ -1,7 +1,5 @@
 """Key derivation with HKDF. A derived key reveals neither the secret nor the keys for other purposes."""
 
-from __future__ import annotations
-
 from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.kdf.hkdf import HKDF
 

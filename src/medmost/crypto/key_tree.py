@@ -8,8 +8,6 @@ overwrites the secret with their offset. That write is within one disk sector, s
 not used because its journal would receive a copy of the secret.
 """
 
-from __future__ import annotations
-
 import os
 import string
 import struct

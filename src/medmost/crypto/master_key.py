@@ -3,8 +3,6 @@
 The key is either loaded into this process or held by a key service.
 """
 
-from __future__ import annotations
-
 import os
 from abc import ABC, abstractmethod
 from typing import Final, Protocol

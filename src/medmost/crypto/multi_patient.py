@@ -4,8 +4,6 @@ The text is encrypted with a key that is derived from the keys of all those pati
 makes the text unreadable, including in backups.
 """
 
-from __future__ import annotations
-
 from base64 import b64decode, b64encode
 from collections.abc import Iterable
 from typing import Any

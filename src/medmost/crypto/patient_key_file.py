@@ -4,8 +4,6 @@ It is stored separately from the database and is not included in backups. Withou
 backup cannot be decrypted.
 """
 
-from __future__ import annotations
-
 import fcntl
 import io
 import os

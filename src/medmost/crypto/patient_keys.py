@@ -9,8 +9,6 @@ All other keys can still be derived, but the destroyed key cannot. Each erased p
 file. A smaller branching factor would add less, but would make every key derivation slower.
 """
 
-from __future__ import annotations
-
 from binascii import b2a_base64
 from collections.abc import Callable
 from contextlib import AbstractContextManager

@@ -1,7 +1,5 @@
 """Keys on a PKCS #11 device, such as a hardware security module, a smart card or a USB token."""
 
-from __future__ import annotations
-
 import hashlib
 import os
 import threading

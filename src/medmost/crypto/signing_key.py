@@ -1,7 +1,5 @@
 """The key that signs journal checkpoints, so that third parties can verify them with the public key."""
 
-from __future__ import annotations
-
 from typing import Final, Protocol
 
 from cryptography.exceptions import InvalidSignature

@@ -1,7 +1,5 @@
 """TLS client contexts that accept the certificates of private authorities."""
 
-from __future__ import annotations
-
 import ssl
 from functools import cache
 from typing import Final

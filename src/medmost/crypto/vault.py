@@ -1,7 +1,5 @@
 """Keys in Vault or OpenBao, used for encryption and signing through the transit secrets engine."""
 
-from __future__ import annotations
-
 import base64
 import ssl
 from collections.abc import Callable

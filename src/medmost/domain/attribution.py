@@ -3,8 +3,6 @@
 The functions are pure. Times are in milliseconds since 1970, by the clock of the system concerned.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from typing import Final
 

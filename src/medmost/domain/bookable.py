@@ -4,8 +4,6 @@ Offers, bookings and moves call `find_obstacle` on every channel. Self-booking a
 attachment concern the person who books, so they are no part of this decision.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from datetime import date, datetime
 from typing import Final, NamedTuple

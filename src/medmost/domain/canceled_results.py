@@ -3,8 +3,6 @@
 The clinic's stored record keeps its values, because the clinic can issue the result again.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Final
 

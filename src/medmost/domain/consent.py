@@ -1,7 +1,5 @@
 """Reasons to suspend a link, and the age limits of a consent. All functions are pure."""
 
-from __future__ import annotations
-
 from datetime import date, datetime
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Finds the calendar dates in the cells of a consent list. `consent_periods` decides what they mean."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from datetime import date

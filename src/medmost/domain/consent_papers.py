@@ -1,7 +1,5 @@
 """The dates and the identity of a paper consent, as far as its free text reveals them."""
 
-from __future__ import annotations
-
 import re
 from datetime import date, datetime, time
 from typing import Any, Final, NamedTuple

@@ -4,8 +4,6 @@ Each step removes the phrases that it has understood. If the remaining text stil
 is unreadable, because ignoring it would send records after the consent has ended.
 """
 
-from __future__ import annotations
-
 import calendar
 import re
 import unicodedata

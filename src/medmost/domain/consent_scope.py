@@ -1,7 +1,5 @@
 """The recipients and the data types that a consent covers (rule: consent-covers-record)."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from functools import lru_cache
 from typing import NamedTuple

@@ -3,8 +3,6 @@
 A result is corrected if its findings differ from the last final ones that the citizen was shown.
 """
 
-from __future__ import annotations
-
 from datetime import datetime
 from typing import Any, Final
 

@@ -4,8 +4,6 @@ Unlike other values, they are not the result of a change on either side (rule: d
 in `pairing`, the functions operate on one `Pair` and perform no I/O.
 """
 
-from __future__ import annotations
-
 from typing import Any, Final
 
 import msgspec

@@ -4,8 +4,6 @@ A key is incomplete if a visit has no doctor, or a dose has no number or no day.
 have it, such as the walk-in services of one checkup.
 """
 
-from __future__ import annotations
-
 from itertools import zip_longest
 from typing import Any, Final
 

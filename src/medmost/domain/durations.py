@@ -1,7 +1,5 @@
 """Durations as people write them: «5 лет», «пяти (5) лет», «полгода» or «1 год 6 мес.»."""
 
-from __future__ import annotations
-
 import calendar
 import re
 from datetime import date

@@ -3,8 +3,6 @@
 The functions are pure.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from msgspec.structs import replace

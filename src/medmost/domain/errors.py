@@ -12,8 +12,6 @@ Every error has a stable code (``MM-…``) and a message in Russian and English.
 data. They identify an object by its kind and a masked key.
 """
 
-from __future__ import annotations
-
 from typing import Literal
 
 from medmost.translation import Message

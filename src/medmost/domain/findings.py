@@ -4,8 +4,6 @@ Findings are the tests, values, units, ranges, flags, specimen and its condition
 own text. Added codes, medmost's wording and the order of rows are not findings. The functions are pure.
 """
 
-from __future__ import annotations
-
 import re
 import unicodedata
 from collections import Counter

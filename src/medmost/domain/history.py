@@ -5,8 +5,6 @@ the ID of the other. Without an origin, they match if their status and minute ar
 assign row IDs independently and some Gosuslugi responses have only minute precision.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Recognize HIV tests by their names, because a laboratory may report one without a known code."""
 
-from __future__ import annotations
-
 import re
 import unicodedata
 from collections.abc import Iterable, Sequence

@@ -1,7 +1,5 @@
 """The history horizon of a kind: the age at which its records are no longer synchronized."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 from typing import Any, Final
 

@@ -6,8 +6,6 @@ birth date and either the SNILS (personal insurance account number) or the full 
 attributes never outweigh a contradiction. An uncertain result is `ambiguous` and requires manual review.
 """
 
-from __future__ import annotations
-
 import re
 import unicodedata
 from collections.abc import Collection

@@ -4,8 +4,6 @@ The register is used only for validation. A discrepancy triggers a check or a no
 a value. All functions are pure.
 """
 
-from __future__ import annotations
-
 from enum import StrEnum
 
 import msgspec

@@ -3,8 +3,6 @@
 `LIMITS` describes each limit in Russian and English for the reference documentation.
 """
 
-from __future__ import annotations
-
 from typing import Any, Final, Literal, NamedTuple
 
 from medmost.translation import Message

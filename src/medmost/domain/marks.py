@@ -4,8 +4,6 @@ Marks are derived from the clinic's data and from the pair. They are never recog
 because a laboratory can write the same words (rule: marks-are-not-changes). The functions are pure.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterable
 from datetime import datetime

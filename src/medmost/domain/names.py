@@ -1,7 +1,5 @@
 """Typos and placeholders in personal names. The functions take names that `identity.name_key` normalized."""
 
-from __future__ import annotations
-
 import re
 from difflib import SequenceMatcher
 from typing import Final

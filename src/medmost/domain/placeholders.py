@@ -5,8 +5,6 @@ mapping reports it as invalid. Its pair is therefore listed for review and is no
 system returns a record that can be processed.
 """
 
-from __future__ import annotations
-
 from typing import Any, Final, Literal
 
 import msgspec

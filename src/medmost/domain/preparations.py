@@ -1,7 +1,5 @@
 """Recognize the preparations that are given together with another one for the same infection."""
 
-from __future__ import annotations
-
 import re
 from functools import lru_cache
 

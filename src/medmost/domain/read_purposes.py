@@ -1,7 +1,5 @@
 """Why records were read, which decides what they prove."""
 
-from __future__ import annotations
-
 from typing import Final, NamedTuple
 
 from medmost.domain.safety_stops import Limit

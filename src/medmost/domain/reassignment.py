@@ -3,8 +3,6 @@
 As in `pairing`, the functions operate on one `Pair` and perform no I/O.
 """
 
-from __future__ import annotations
-
 from medmost.domain.kinds import Kind
 from medmost.domain.pairing import recreate_side
 from medmost.domain.record import Fields, Pair, Side, SideState

@@ -1,7 +1,5 @@
 """Rules for requests: which ones still need a delivery, and which of their files belong to the clinic."""
 
-from __future__ import annotations
-
 from hashlib import sha256
 from typing import Final, NamedTuple
 

@@ -4,8 +4,6 @@ Each check is a pure function of counts or digests that returns a `SafetyStopVer
 affected kind, side or field. A verdict never contains patient data or field values.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Collection, Mapping, Sequence
 from enum import StrEnum

@@ -1,7 +1,5 @@
 """How long the FHIR connector must remember Slots and visits to prevent a double booking."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 from math import ceil
 from typing import Final

@@ -1,7 +1,5 @@
 """A schedule's specialty with the code systems of its codes."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Final, NamedTuple
 

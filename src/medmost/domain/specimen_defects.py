@@ -4,8 +4,6 @@ The vocabulary is closed, so one unknown word or character hides a note. Known w
 as in "blood +++", so each clause must also have one of the forms that `_is_harmless` lists.
 """
 
-from __future__ import annotations
-
 import re
 import unicodedata
 from collections.abc import Iterable, Mapping

@@ -6,8 +6,6 @@ the state and of what ends it, from which the States page of the documentation i
 operations that each stage allows.
 """
 
-from __future__ import annotations
-
 from enum import StrEnum
 from operator import attrgetter
 

@@ -3,8 +3,6 @@
 The values of a record are not stored if it is invalid, or if its patient's link is suspended or has ended.
 """
 
-from __future__ import annotations
-
 from hashlib import sha256
 from typing import Final
 

@@ -3,8 +3,6 @@
 A reason is stored as text. If it refers to another pair, the ID follows a colon, as in `parent:17`.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from medmost.domain.states import DescribedEnum

@@ -1,7 +1,5 @@
 """Explain file access errors, and create files with the correct owner and permissions."""
 
-from __future__ import annotations
-
 import contextlib
 import errno
 import os

@@ -1,7 +1,5 @@
 """Read a text table as a stream, in UTF-8, UTF-16, Windows-1251 or the DOS code page."""
 
-from __future__ import annotations
-
 import csv
 import io
 import re

@@ -1,7 +1,5 @@
 """Recognize Russian text that was decoded with the wrong code page, such as «Ќет» or «оЕФ» for «Нет»."""
 
-from __future__ import annotations
-
 import re
 import unicodedata
 from collections.abc import Iterator

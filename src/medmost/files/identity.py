@@ -1,7 +1,5 @@
 """Identify a file so that a copy of it has another ID, while `chown` and `chmod` change nothing."""
 
-from __future__ import annotations
-
 import os
 import struct
 from pathlib import Path

@@ -1,7 +1,5 @@
 """A file that a command names for its output, and that the command writes with the caller's permissions."""
 
-from __future__ import annotations
-
 import os
 import tempfile
 from collections.abc import Iterable, Iterator

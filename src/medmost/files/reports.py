@@ -1,7 +1,5 @@
 """Generate reports for printing and sharing: self-contained HTML pages and Excel workbooks."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from io import BytesIO
 from typing import Any, Final, NamedTuple

@@ -1,7 +1,5 @@
 """Read user-supplied tables from CSV files of any dialect or from workbooks. All cells are read as text."""
 
-from __future__ import annotations
-
 import io
 import re
 from collections import Counter

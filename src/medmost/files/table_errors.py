@@ -1,7 +1,5 @@
 """The errors that the readers of text tables and workbooks share."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from medmost.domain.limits import MAX_TABLE_COLUMNS, MAX_TABLE_ROWS

@@ -1,7 +1,5 @@
 """Temporary directories for patient data, such as a copy of the database or an audit's working files."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import tempfile

@@ -3,8 +3,6 @@
 All errors are reported together, each with the values that are allowed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from difflib import get_close_matches
 from enum import EnumType

@@ -4,8 +4,6 @@ The scan enforces the size limits, because the workbook reader allocates every s
 also finds hidden rows and error cells, which that reader does not report.
 """
 
-from __future__ import annotations
-
 import copy
 import io
 import posixpath

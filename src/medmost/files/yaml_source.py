@@ -1,7 +1,5 @@
 """Load YAML with source positions, so that errors can include line numbers."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 from typing import Any, NamedTuple

@@ -1,7 +1,5 @@
 """Labels for the states, roles and other codes that several features display."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from medmost.domain.reasons import RULES

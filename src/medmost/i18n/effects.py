@@ -1,7 +1,5 @@
 """The sentences that describe the effect of an operation."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from types import MappingProxyType
 from typing import Final, Protocol

@@ -1,7 +1,5 @@
 """Messages for field values that failed validation."""
 
-from __future__ import annotations
-
 from typing import Any, Final
 
 from msgspec import UNSET

@@ -1,7 +1,5 @@
 """Formatting of values for display, including character-level differences between two values."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Mapping, Sequence

@@ -1,7 +1,5 @@
 """Localized formatting of a journal entry's details: fields, kinds, systems, states and stages."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Mapping
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """Localized formatting of journal entries and record histories: the user, action, time and result."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Any, Final

@@ -10,8 +10,6 @@ Like Django's `gettext_lazy`, a label is marked where it is defined and translat
 The configured titles of the systems replace their default names in every label.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import ClassVar
 

@@ -1,7 +1,5 @@
 """Display names of systems and kinds, and time formatting. Shared by notifications and the console."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from datetime import UTC, datetime
 from types import MappingProxyType

@@ -1,7 +1,5 @@
 """The names of stalled routes and the advice for them, for notifications, commands and the console."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from medmost.domain.routes import NO_ADDRESS, UNCONFIRMED, RouteName

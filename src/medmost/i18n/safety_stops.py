@@ -4,8 +4,6 @@ The conditions that trigger a safety stop are implemented elsewhere. These texts
 because safety stops are reported in notifications and metrics.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 import msgspec

@@ -1,7 +1,5 @@
 """The description of a stale list, which the status, the overview and the notification share."""
 
-from __future__ import annotations
-
 from medmost.i18n.names import Lang, duration
 from medmost.translation import gettext as _
 

@@ -4,8 +4,6 @@ Built-in texts refer to Gosuslugi and EMIAS. `apply_system_titles` substitutes t
 files. A process uses only one configuration, so the titles are global to the process.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 from typing import Any

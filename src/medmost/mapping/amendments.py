@@ -1,7 +1,5 @@
 """Mapping changes made in the console. They are stored in the database and override the mapping files."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from hashlib import sha256

@@ -1,7 +1,5 @@
 """Caches for parsed values, because the same dates, names and codes occur in thousands of records."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 from weakref import WeakValueDictionary

@@ -3,8 +3,6 @@
 The arguments are plain YAML values that have not been validated yet, so they can have any type.
 """
 
-from __future__ import annotations
-
 from collections.abc import Set
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Fail closed: report the members of a record's clinical parts that the mapping would otherwise drop."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from typing import Any, NamedTuple
 

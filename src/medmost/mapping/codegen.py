@@ -3,8 +3,6 @@
 Names and keys are embedded with `repr`. Functions are referenced by field number.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from textwrap import fill
 

@@ -4,8 +4,6 @@
 an exception. The writer changes only the values that differ.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from copy import copy as shallow_copy

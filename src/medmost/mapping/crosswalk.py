@@ -7,8 +7,6 @@ first is written. The header ``emias number`` causes codes to be written as numb
 built-in file of the same name.
 """
 
-from __future__ import annotations
-
 from collections.abc import Container, Mapping
 from difflib import get_close_matches
 from pathlib import Path

@@ -6,8 +6,6 @@ time without a zone is Moscow time. An ambiguous local time resolves to its firs
 Gosuslugi cannot distinguish the two.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from datetime import UTC, date, datetime, timedelta, timezone

@@ -1,7 +1,5 @@
 """The facts about a document's doctor that the FHIR connector adds to a record, and that no field shows."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from medmost.domain.record import Doc

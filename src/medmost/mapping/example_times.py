@@ -1,7 +1,5 @@
 """Conversion of example times in a mapping file to the canonical form, which is Moscow time in ISO 8601."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from typing import Any
 

@@ -5,8 +5,6 @@ Each format is a lens: `read` converts a wire value to its canonical form, and `
 accepts only canonical values. ``read(write(x)) == x`` holds for every format.
 """
 
-from __future__ import annotations
-
 import math
 import re
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Separate the problems that hold a record from the gaps that are only reported."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from medmost.domain.record import Doc, Reading, Side

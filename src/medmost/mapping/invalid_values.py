@@ -1,7 +1,5 @@
 """Finds the rule and the received value behind a validation error."""
 
-from __future__ import annotations
-
 import re
 from typing import Any, Final
 

@@ -5,8 +5,6 @@ each system (`at`, with alternatives in `or`) and the format (`as`, or a diction
 `example` and the `sample` records of both systems run as tests whenever the file is loaded.
 """
 
-from __future__ import annotations
-
 from enum import StrEnum
 from pathlib import Path
 from typing import Annotated, Any, Literal

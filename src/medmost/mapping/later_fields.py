@@ -4,8 +4,6 @@ Such a field gives way to the overlay: it does not use a path that another field
 field with the same name replaces it. The functions work on files that have not been validated yet.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any, Final
 

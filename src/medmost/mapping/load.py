@@ -1,7 +1,5 @@
 """Loading of all mappings: the built-in files, overridden or extended by the deployment's files."""
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Mapping, Sequence
 from functools import cache

@@ -1,7 +1,5 @@
 """A clinic's own codes: the clinics that they apply to, and their location in a FHIR result."""
 
-from __future__ import annotations
-
 from typing import Any, Final
 
 from medmost.domain.record import Doc

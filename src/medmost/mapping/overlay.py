@@ -5,8 +5,6 @@ removes a keyword. An error refers to the overlay's line if the overlay defines 
 file's line otherwise.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Any
 

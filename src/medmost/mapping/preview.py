@@ -3,8 +3,6 @@
 The output includes field values, because it is meant for an engineer who tests a local file in a terminal.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """A reference range that a system stores as one text, such as «120-150»."""
 
-from __future__ import annotations
-
 import re
 from decimal import Decimal
 from typing import Any, Final

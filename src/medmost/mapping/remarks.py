@@ -4,8 +4,6 @@ Gosuslugi has one flag for "high" and "critically high", and none for "resistant
 the specimen.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Hold the visits and slots of another time zone, because citizens see Moscow time without a zone."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from datetime import datetime, timedelta
 

@@ -1,7 +1,5 @@
 """Errors for invalid values. They describe a value without disclosing it."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from medmost.domain.record import Problem, Reading

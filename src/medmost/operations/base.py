@@ -1,7 +1,5 @@
 """Base classes and common types of requests."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from functools import cached_property
 from typing import Annotated, Any, ClassVar, Final, TypedDict, get_args

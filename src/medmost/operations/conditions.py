@@ -1,7 +1,5 @@
 """The state of a deployment that affects every console page: its banners and its menu."""
 
-from __future__ import annotations
-
 from typing import Literal
 
 from msgspec import Struct

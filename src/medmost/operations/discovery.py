@@ -1,7 +1,5 @@
 """Module discovery, so that the declarations in a package can be found without maintaining a list."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from importlib import import_module

@@ -4,8 +4,6 @@ A page or a command displays the effect and sends its digest back. The operation
 its transaction, and writes nothing if the digests differ.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections import Counter
 from collections.abc import Iterable, Sequence

@@ -1,7 +1,5 @@
 """Progress reporting for long-running operations."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from typing import Any
 

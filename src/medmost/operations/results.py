@@ -1,7 +1,5 @@
 """Result types that are shared by features and the layers below them."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from msgspec import UNSET, Struct

@@ -1,7 +1,5 @@
 """The permissions that operations and routes require."""
 
-from __future__ import annotations
-
 from enum import StrEnum
 
 

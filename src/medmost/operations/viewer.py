@@ -4,8 +4,6 @@ Code that puts a record's values into a response calls `disclose`. `handlers.run
 it returns the response, so pages, the API, exports and commands are all covered.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar

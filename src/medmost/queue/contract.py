@@ -6,8 +6,6 @@ message only causes an extra check, and the periodic sweep finds the delivery if
 therefore needs few guarantees and is easy to replace.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Protocol
 

@@ -4,8 +4,6 @@ The delivery table is the queue, and a signal only indicates that there may be w
 and can safely be lost, because the periodic sweep finds all due deliveries.
 """
 
-from __future__ import annotations
-
 import asyncio
 
 

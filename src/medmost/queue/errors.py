@@ -1,7 +1,5 @@
 """Factories for broker errors. The messages never contain the broker's URL, which can include a password."""
 
-from __future__ import annotations
-
 import socket
 import ssl
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Selection of the broker backend by URL scheme."""
 
-from __future__ import annotations
-
 import ssl
 from pathlib import Path
 

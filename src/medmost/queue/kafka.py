@@ -9,8 +9,6 @@ references per message, it was measured to commit 176,000–243,000 references p
 per second that the state database can handle.
 """
 
-from __future__ import annotations
-
 import asyncio
 import ssl
 from collections import defaultdict

@@ -1,7 +1,5 @@
 """Kafka client settings, topic creation and error translation."""
 
-from __future__ import annotations
-
 import asyncio
 import ssl
 from collections.abc import Mapping

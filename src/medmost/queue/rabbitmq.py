@@ -5,8 +5,6 @@ messages. There is one connection for publishing and one for each consumer. A fa
 and the next call opens a new one.
 """
 
-from __future__ import annotations
-
 import asyncio
 import ssl
 from collections.abc import Mapping, Sequence

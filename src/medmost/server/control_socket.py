@@ -9,8 +9,6 @@ If the request has ``"output": field``, that argument is the path of a file that
 content precedes the last line, as ``{"file": size}`` and that many bytes.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import os

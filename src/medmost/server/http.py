@@ -1,7 +1,5 @@
 """Serve an ASGI application in the current event loop until shutdown."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import logging

@@ -1,7 +1,5 @@
 """Run a background job: its interval, its lease, the system that it needs, and its errors."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Collection
 from dataclasses import KW_ONLY, dataclass

@@ -1,7 +1,5 @@
 """The steps of the background jobs that measure the service and report its health."""
 
-from __future__ import annotations
-
 import asyncio
 import shutil
 from datetime import UTC, datetime

@@ -5,8 +5,6 @@ process's memory may no longer match the database. The application is then close
 the same checks and recovery as a new process would.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import os

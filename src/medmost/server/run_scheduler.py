@@ -1,7 +1,5 @@
 """Background execution of runs that were requested through the console or API, or are scheduled."""
 
-from __future__ import annotations
-
 import asyncio
 from functools import partial
 from typing import get_args

@@ -4,8 +4,6 @@ systemd receives the messages of sd_notify(3). A container runtime notices only 
 watches itself. Waiting and long work are not freezes, because they leave the event loop free.
 """
 
-from __future__ import annotations
-
 import asyncio
 import faulthandler
 import os

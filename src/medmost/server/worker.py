@@ -1,7 +1,5 @@
 """The `medmost worker` command, which runs one of several processes that share a PostgreSQL database."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 from functools import partial

@@ -4,8 +4,6 @@ A worker without a console serves `/metrics` on `metrics.port`. If that is not s
 unless a console on the same host has reserved it.
 """
 
-from __future__ import annotations
-
 import asyncio
 import socket
 from typing import Any

@@ -1,7 +1,5 @@
 """The wall clock that timestamps stored state and synchronization events."""
 
-from __future__ import annotations
-
 import time
 
 CLOCK_TOLERANCE_SECONDS = 1.0

@@ -1,7 +1,5 @@
 """Detect that commits have stopped although the database still responds to reads."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Callable

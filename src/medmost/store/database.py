@@ -10,8 +10,6 @@ return value.
 Reads use separate connections (see `Reader`), so that a slow one delays only reads of its own type.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from abc import ABC, abstractmethod

@@ -1,7 +1,5 @@
 """Filters that apply to any list of records, regardless of the table it is read from."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import msgspec

@@ -1,7 +1,5 @@
 """Group commit for small units of work that many tasks submit at the same time."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 from contextvars import copy_context

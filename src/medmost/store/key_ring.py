@@ -5,8 +5,6 @@ A database with a local master key that was never rotated has no key ring, becau
 directly from the master key.
 """
 
-from __future__ import annotations
-
 import secrets
 from collections.abc import Sequence
 

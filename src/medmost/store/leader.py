@@ -6,8 +6,6 @@ in every transaction that writes under it. A process that was suspended and resu
 expired therefore writes nothing.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterable
 from functools import partial

@@ -4,8 +4,6 @@ A process runs one write transaction at a time, in the order of arrival. Without
 of a current change would wait for a page of every list that is being read.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Iterator
 from contextlib import asynccontextmanager, contextmanager, suppress

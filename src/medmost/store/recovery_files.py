@@ -5,8 +5,6 @@ erasures and disputes to one log. The files contain no patient data. They are a 
 directory that is not writable causes a warning and does not stop the process.
 """
 
-from __future__ import annotations
-
 import os
 from contextlib import suppress
 from functools import cached_property

@@ -1,7 +1,5 @@
 """List the encrypted columns of the state database, and re-encrypt them in batches."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from typing import Any, Final, NamedTuple
 

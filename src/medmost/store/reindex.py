@@ -5,8 +5,6 @@ previous indexes in all tables at once, and stores the end of that range. `Ciphe
 previous index with this boundary to decide which of the two to return.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Final, NamedTuple
 

@@ -1,7 +1,5 @@
 """A read-only view of a transaction that runs each distinct statement once."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 from copy import copy

@@ -4,8 +4,6 @@ The journal is pruned in batches, and the remaining entries can still be verifie
 configured by the `keep.*` settings. By default, the journal is retained for three years.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from typing import Final, NamedTuple

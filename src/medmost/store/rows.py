@@ -1,7 +1,5 @@
 """Helpers that insert and select rows by column name, so that statements need not list columns twice."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from functools import lru_cache
 from typing import Any

@@ -1,7 +1,5 @@
 """A temporary SQLite copy of the database, with the same pairs and links, for dry runs."""
 
-from __future__ import annotations
-
 import sqlite3
 from contextlib import closing
 from functools import partial

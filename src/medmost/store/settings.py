@@ -1,7 +1,5 @@
 """Key-value storage for runtime settings and credentials, and verification of the encryption key."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Sequence
 

@@ -1,7 +1,5 @@
 """Storage size of each table, as a basis for choosing retention periods."""
 
-from __future__ import annotations
-
 import sqlite3
 from typing import Literal
 

@@ -6,8 +6,6 @@ database. Nothing was lost if every site that was writing confirms this. A write
 its stamp. A standby that has this final commit has all earlier ones, so that writer need not confirm.
 """
 
-from __future__ import annotations
-
 from typing import Final, Literal
 
 from medmost.store import rollback, settings

@@ -1,7 +1,5 @@
 """Confine a statement timeout to the background job that ran the statement."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """The end of every transaction that changes pairs: the rules that follow from its changes, and the save."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from medmost.domain.attribution import is_contested

@@ -5,7 +5,6 @@ exchange API.
 """
 
 # ruff: noqa: ARG002  # `NoChannel` ignores the arguments that the protocol requires
-from __future__ import annotations
 
 from collections.abc import AsyncIterator, Mapping
 from typing import Any, Final, Literal, Protocol, runtime_checkable

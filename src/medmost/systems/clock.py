@@ -1,7 +1,5 @@
 """The clock interface used by the adapters. The simulation provides its own implementation."""
 
-from __future__ import annotations
-
 import time
 from datetime import UTC, datetime
 from typing import Protocol

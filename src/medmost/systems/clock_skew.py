@@ -5,8 +5,6 @@ later changes get timestamps before the cursor and would never be fetched. Compa
 local monotonic clock reveals the jump, and the next polling cycle starts that much earlier.
 """
 
-from __future__ import annotations
-
 from datetime import datetime, timedelta
 
 from medmost.systems.clock import Clock

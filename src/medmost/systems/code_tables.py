@@ -1,7 +1,5 @@
 """Load tables of service codes, which an installation can override."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from pathlib import Path
 

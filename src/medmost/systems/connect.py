@@ -1,7 +1,5 @@
 """Build the clients for both systems from their settings."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from typing import TYPE_CHECKING

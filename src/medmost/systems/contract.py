@@ -7,8 +7,6 @@ This module is the public API for custom adapters. It also exports `WaitReason`,
 for deferring a delivery, which an adapter needs in order to return `Unready`.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
 from contextlib import AbstractContextManager

@@ -4,8 +4,6 @@ Messages name the system and, if useful, the HTTP status. They never include req
 contains the system's own error code and message in `said` and `reason`, because operators need them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from datetime import UTC, datetime

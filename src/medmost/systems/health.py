@@ -1,7 +1,5 @@
 """Report a system's health to `medmost check`, the console and the sync engine."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable
 
 from medmost.domain.errors import MedmostError

@@ -3,8 +3,6 @@
 A failure belongs to its record if it repeats while another record, the witness, can be read.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict, deque
 from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping
 from functools import partial

@@ -1,7 +1,5 @@
 """The standard error codes of OAuth 2.0 (RFC 6749 §4.1.2.1, 5.2) and OpenID Connect Core 1.0 §3.1.2.6."""
 
-from __future__ import annotations
-
 from typing import Final
 
 _CODES: Final = (

@@ -1,7 +1,5 @@
 """A base class for wrappers around a `System`."""
 
-from __future__ import annotations
-
 from datetime import datetime
 from typing import Any
 

@@ -4,8 +4,6 @@ The built-in connectors repeat a failed request themselves (`http.repeats`). Thi
 the errors that a connector reports at once, and a short outage.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable
 from typing import Final

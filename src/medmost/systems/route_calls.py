@@ -1,7 +1,5 @@
 """Let a channel report which outside parts a write has called, because its result does not show that."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar

@@ -1,7 +1,5 @@
 """Load the vocabulary of specimen defects. A file in `templates/` adds to the built-in one."""
 
-from __future__ import annotations
-
 from functools import cache
 from pathlib import Path
 from typing import Final

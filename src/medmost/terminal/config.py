@@ -1,7 +1,5 @@
 """Configuration loading for commands."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 from typing import TYPE_CHECKING

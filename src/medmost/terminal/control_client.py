@@ -3,8 +3,6 @@
 The client is synchronous. Most commands only send one request, so they can avoid importing asyncio.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 import socket

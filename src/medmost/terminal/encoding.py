@@ -1,7 +1,5 @@
 """Encoding setup for standard output and standard error."""
 
-from __future__ import annotations
-
 import io
 import sys
 

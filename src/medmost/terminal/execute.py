@@ -4,8 +4,6 @@ An operation is sent to the running medmost process if there is one. Otherwise, 
 under the state lock.
 """
 
-from __future__ import annotations
-
 import os
 import pwd
 import sys

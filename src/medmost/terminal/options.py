@@ -1,7 +1,5 @@
 """Command-line options shared by several commands."""
 
-from __future__ import annotations
-
 from datetime import datetime
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated

@@ -1,7 +1,5 @@
 """Progress of long-running commands on stderr: bars in a terminal, and periodic lines otherwise."""
 
-from __future__ import annotations
-
 import threading
 import time
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Conversion of an operation's JSON result to its declared type."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

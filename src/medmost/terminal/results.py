@@ -3,8 +3,6 @@
 With `--json` or in a pipe, the same results are printed as JSON.
 """
 
-from __future__ import annotations
-
 from typing import Any, Final
 
 from medmost.domain.values.pair_ids import format_pair_id

@@ -1,7 +1,5 @@
 """Apply the last acknowledgment of an earlier release, if its notifier stopped before it did."""
 
-from __future__ import annotations
-
 from datetime import datetime
 from typing import Final
 

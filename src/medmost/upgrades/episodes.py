@@ -1,7 +1,5 @@
 """Store the time before which FHIR records were read without the labels of their Encounters and Patients."""
 
-from __future__ import annotations
-
 from medmost.store import settings
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context

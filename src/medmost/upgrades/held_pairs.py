@@ -1,7 +1,5 @@
 """Pass the links and pairs that an earlier release has held to the current rules."""
 
-from __future__ import annotations
-
 from itertools import product
 from typing import Final
 

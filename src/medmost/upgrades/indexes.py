@@ -1,7 +1,5 @@
 """Fill and correct the indexes that an earlier release did not maintain."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from medmost.store import settings

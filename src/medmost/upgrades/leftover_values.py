@@ -1,7 +1,5 @@
 """Delete the medical values that releases up to 0.8.0 left after a consent ended or a record was re-filed."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from medmost.domain.states import PairState

@@ -1,7 +1,5 @@
 """Count the linked citizens once, because releases up to 0.11.0 did not store their number."""
 
-from __future__ import annotations
-
 from medmost.store.records import link_counts
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context

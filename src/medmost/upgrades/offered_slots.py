@@ -4,8 +4,6 @@ These releases indexed schedules and slots only for the booking hub.
 Visits are left to verification, whose safety stop lets a clinic in Moscow's zone confirm that zone first.
 """
 
-from __future__ import annotations
-
 from functools import partial
 from typing import Final
 

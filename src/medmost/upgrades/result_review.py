@@ -6,8 +6,6 @@ Meanwhile, `sync.outbound` checks each result before it is sent. An unreadable r
 a read, so the review always ends.
 """
 
-from __future__ import annotations
-
 import time
 from functools import partial
 from typing import Final, NamedTuple

@@ -5,8 +5,6 @@ migration by setting `results.review` to `{}`. Every check runs again, so it mus
 not delay the start, so the main path needs a guard for the results that it has not reached.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Final

@@ -1,7 +1,5 @@
 """Give the routes' failures the form and the setting names of `store.history.streaks`."""
 
-from __future__ import annotations
-
 from typing import Final
 
 import msgspec

@@ -1,7 +1,5 @@
 """Run the pending upgrade steps, and log their progress."""
 
-from __future__ import annotations
-
 import time
 from functools import partial
 from typing import Final

@@ -3,8 +3,6 @@
 The guards are `slot_log.visit_keys` and `slot_log.purge`.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from medmost.crypto.cipher import Cipher

@@ -1,7 +1,5 @@
 """Add the code systems to the specialties of the schedules that releases up to 0.11.0 have stored."""
 
-from __future__ import annotations
-
 from functools import partial
 from typing import Final
 

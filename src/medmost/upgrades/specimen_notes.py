@@ -1,7 +1,5 @@
 """Remove the notes that release 0.10.0 has copied from specimens, if a new read cannot do that."""
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

@@ -1,7 +1,5 @@
 """The ordered list of upgrade steps. See "Add an upgrade step" in CONTRIBUTING.md."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Final

@@ -1,7 +1,5 @@
 """Read the recent requests of patients without a link again, because 0.11.0 did not store which are open."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from medmost.domain.horizon import DAY_SECONDS

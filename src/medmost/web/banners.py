@@ -1,7 +1,5 @@
 """The banners at the top of every page, which describe outages, safety stops and pauses."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 
 import msgspec

@@ -1,7 +1,5 @@
 """The confirmations that a page displays after an action. The `said` query parameter selects one."""
 
-from __future__ import annotations
-
 import re
 from typing import Any, Final, Literal, cast
 

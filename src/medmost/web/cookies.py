@@ -1,7 +1,5 @@
 """The small cookies with which the staff's and the citizens' sign-ins recognize a browser."""
 
-from __future__ import annotations
-
 from typing import Final, NamedTuple
 
 from litestar.datastructures import Cookie

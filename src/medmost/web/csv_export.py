@@ -1,7 +1,5 @@
 """CSV export with protection against formula injection (OWASP, CSV injection)."""
 
-from __future__ import annotations
-
 import csv
 import io
 import re

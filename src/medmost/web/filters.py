@@ -3,8 +3,6 @@
 The `whose` filter never contains a username. `mine` means the records of the user who opens the link.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, Final
 from urllib.parse import quote, urlencode

@@ -1,7 +1,5 @@
 """The submitted form and its origin, so that a refused action can keep what the user typed."""
 
-from __future__ import annotations
-
 from urllib.parse import urlsplit
 
 from medmost.web.guards import CSRF_FIELD, SAFE_METHODS, WebRequest, optional_user, safe_redirect_target

@@ -1,7 +1,5 @@
 """Checks that run before every handler: authentication, authorization and CSRF protection."""
 
-from __future__ import annotations
-
 import hmac
 from typing import Any, Final
 from urllib.parse import urlsplit

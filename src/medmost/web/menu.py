@@ -1,7 +1,5 @@
 """The navigation menu. Pages are grouped by task and filtered by the user's permissions."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Parameter types and request helpers shared by route handlers."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from types import MappingProxyType
 from typing import Annotated, Any, Final

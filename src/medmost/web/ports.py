@@ -1,7 +1,5 @@
 """The interface between the console and the rest of medmost. It lets the console run and be tested alone."""
 
-from __future__ import annotations
-
 import inspect
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass, field

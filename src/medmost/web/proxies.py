@@ -1,7 +1,5 @@
 """Find the client's IP address behind trusted reverse proxies."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final
 

@@ -1,7 +1,5 @@
 """HTML rendering in Russian or English. Templates use autoescaping and fail on undefined variables."""
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Callable, Mapping
 from functools import cache, partial

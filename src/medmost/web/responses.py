@@ -4,8 +4,6 @@ In all API responses, times are Unix timestamps or ISO 8601 strings. Record valu
 that may view them, and record keys are masked for all users.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, Final
 

@@ -1,7 +1,5 @@
 """Generation of JSON API routes from operation classes."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Mapping, Sequence
 from inspect import Parameter, Signature

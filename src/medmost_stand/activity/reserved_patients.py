@@ -3,8 +3,6 @@
 Background activity does not change the visits, policies or documents of these patients.
 """
 
-from __future__ import annotations
-
 
 class ReservedPatients:
     """A set of policy numbers, shared by both systems and stored in memory until the simulator stops."""

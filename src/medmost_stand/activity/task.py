@@ -1,7 +1,5 @@
 """The task that runs background activity in one system at an adjustable rate."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from contextlib import suppress

@@ -3,8 +3,6 @@
 These writes are validated by the same rules as API requests.
 """
 
-from __future__ import annotations
-
 import random
 
 import orjson

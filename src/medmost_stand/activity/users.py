@@ -1,7 +1,5 @@
 """Background activity that simulates the everyday actions of portal users and clinic staff."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from datetime import datetime
 from random import Random

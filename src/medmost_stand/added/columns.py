@@ -1,7 +1,5 @@
 """Parsing and validation of the fields in a collection file, with line numbers for errors."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Loading of `--collections DIR`, which contains one YAML file per collection."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Value generators for added collections, selected by the `make` keyword of a field."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from datetime import date, datetime, time, timedelta

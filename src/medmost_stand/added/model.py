@@ -1,7 +1,5 @@
 """The model of an added collection, and the generation of its records."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from datetime import date

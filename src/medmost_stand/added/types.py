@@ -1,7 +1,5 @@
 """Field types of added collections, with each system's format and validation."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import Any

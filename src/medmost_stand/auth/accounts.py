@@ -1,7 +1,5 @@
 """Test accounts, and HTTP Basic authentication for the registration endpoints."""
 
-from __future__ import annotations
-
 import binascii
 import hmac
 from collections.abc import Callable

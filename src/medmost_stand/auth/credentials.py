@@ -1,7 +1,5 @@
 """Keys, secrets and certificates of the client that is preregistered in the simulator."""
 
-from __future__ import annotations
-
 import base64
 import secrets
 import subprocess

@@ -1,7 +1,5 @@
 """Wrappers for the `openssl` program, which provides the GOST algorithms missing from Python libraries."""
 
-from __future__ import annotations
-
 import asyncio
 import subprocess
 import tempfile

@@ -5,8 +5,6 @@ registration number) check digit, which is the remainder of a division, follows 
 30.10.2017.
 """
 
-from __future__ import annotations
-
 import hashlib
 import hmac
 import re

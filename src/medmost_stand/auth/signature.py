@@ -6,8 +6,6 @@ asn1crypto and cryptography. ECDSA is the fallback for hosts without the engine,
 simulator is configured to accept it.
 """
 
-from __future__ import annotations
-
 import base64
 import hashlib
 from typing import Literal

@@ -1,7 +1,5 @@
 """JWT access tokens, which remain valid after a restart with the same state."""
 
-from __future__ import annotations
-
 import base64
 import hashlib
 import hmac

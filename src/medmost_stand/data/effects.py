@@ -1,7 +1,5 @@
 """The log of accepted writes (`GET /stand/effects`), used to detect duplicate and lost writes."""
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Sequence
 from dataclasses import dataclass

@@ -3,8 +3,6 @@
 This is an independent implementation of the two systems' formats. It shares no code with medmost.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Hashable
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """The stored form of a record."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Any
 

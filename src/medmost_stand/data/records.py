@@ -1,7 +1,5 @@
 """In-memory storage for one collection, indexed by ID, modification time, origin ID and natural key."""
 
-from __future__ import annotations
-
 import random
 from bisect import bisect_left, insort
 from collections.abc import Hashable, Iterator

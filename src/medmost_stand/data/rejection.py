@@ -1,7 +1,5 @@
 """Reasons for rejecting a request. Each system converts them to its own error format."""
 
-from __future__ import annotations
-
 from enum import Enum, auto
 
 

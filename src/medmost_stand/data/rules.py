@@ -3,8 +3,6 @@
 The rules are part of the simulator's own model. Validation never modifies data.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from datetime import date
 from typing import Any

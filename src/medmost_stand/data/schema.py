@@ -1,7 +1,5 @@
 """Types that describe a system's data format: its collections, their fields and the visit lifecycle."""
 
-from __future__ import annotations
-
 from collections.abc import Hashable, Mapping
 from dataclasses import dataclass
 from typing import Any

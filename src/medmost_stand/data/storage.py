@@ -1,7 +1,5 @@
 """SQLite persistence for one system. Writes are committed in groups before responses are sent."""
 
-from __future__ import annotations
-
 import asyncio
 import sqlite3
 from collections.abc import Iterable

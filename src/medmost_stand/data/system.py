@@ -1,7 +1,5 @@
 """The data layer of one simulated system: records, validation, the write log and change listeners."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 
 import orjson

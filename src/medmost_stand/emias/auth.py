@@ -1,7 +1,5 @@
 """EMIAS authentication: the OAuth client credentials grant, then a token and API key on every request."""
 
-from __future__ import annotations
-
 import binascii
 
 import orjson

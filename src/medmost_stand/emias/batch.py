@@ -1,7 +1,5 @@
 """The EMIAS `:batch` endpoint, which runs up to 500 operations and responds with status 207."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import orjson

@@ -1,7 +1,5 @@
 """Formatting of EMIAS records for the staff pages: status labels, Moscow times and names."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from datetime import datetime
 from typing import Any

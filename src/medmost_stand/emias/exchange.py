@@ -1,7 +1,5 @@
 """The EMIAS REST API for all collections."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import orjson

@@ -1,7 +1,5 @@
 """The fields that EMIAS validates, under their EMIAS names. Other fields are stored without validation."""
 
-from __future__ import annotations
-
 from medmost_stand.data import formats
 from medmost_stand.data.schema import Form, VisitFields, WireField
 

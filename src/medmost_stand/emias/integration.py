@@ -3,8 +3,6 @@
 The page is the simulator's own model.
 """
 
-from __future__ import annotations
-
 from aiohttp import web
 
 from medmost_stand.clock import OffsetClock

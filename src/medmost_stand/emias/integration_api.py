@@ -4,8 +4,6 @@ The API is the simulator's own model. The web page in `integration.py` offers th
 data.
 """
 
-from __future__ import annotations
-
 import orjson
 from aiohttp import web
 

@@ -1,7 +1,5 @@
 """Keyset pagination for EMIAS lists, ordered by (updatedAt, id), with opaque signed page tokens."""
 
-from __future__ import annotations
-
 import base64
 import hashlib
 import hmac

@@ -3,8 +3,6 @@
 An integration point has a client ID, a client secret, API keys and an owning organization.
 """
 
-from __future__ import annotations
-
 import re
 import secrets
 import uuid

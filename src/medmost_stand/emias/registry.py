@@ -1,7 +1,5 @@
 """Registry pages on which a clerk views patients, visits, schedules, test results and vaccinations."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from aiohttp import web

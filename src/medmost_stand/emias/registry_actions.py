@@ -3,8 +3,6 @@
 Like every other write by a user, these go through `UserWriter`, are validated and trigger webhooks.
 """
 
-from __future__ import annotations
-
 import re
 import uuid
 from datetime import datetime

@@ -1,7 +1,5 @@
 """Routes of the EMIAS exchange API, used to register the handlers and to generate /openapi.json."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from medmost_stand.emias.auth import EmiasAuth

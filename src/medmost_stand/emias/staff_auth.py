@@ -1,7 +1,5 @@
 """Login and logout for the EMIAS staff pages, used by registry clerks and integration administrators."""
 
-from __future__ import annotations
-
 import hmac
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Routes of the EMIAS staff pages: login, the registry and integration points."""
 
-from __future__ import annotations
-
 from medmost_stand.emias.integration import IntegrationPage
 from medmost_stand.emias.registry import Registry
 from medmost_stand.emias.registry_actions import RegistryActions, patient_url

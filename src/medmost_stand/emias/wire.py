@@ -1,7 +1,5 @@
 """The EMIAS wire format for records, tombstones and errors."""
 
-from __future__ import annotations
-
 import random
 from datetime import datetime
 

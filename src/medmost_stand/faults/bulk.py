@@ -1,7 +1,5 @@
 """Partial execution of a batch."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from medmost_stand.data.rejection import RejectionReason, RequestRejected

@@ -1,7 +1,5 @@
 """Distortions: effects that modify the content of a request or a response."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Any

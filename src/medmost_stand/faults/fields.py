@@ -4,8 +4,6 @@ Each change to responses is reversed in requests, so a client that writes a reco
 not corrupt the stored data.
 """
 
-from __future__ import annotations
-
 import copy
 from hashlib import blake2b
 from typing import Any

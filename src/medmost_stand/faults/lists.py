@@ -1,7 +1,5 @@
 """Pagination faults: shifted pages, wrong totals and empty lists."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from medmost_stand.faults.distortions import Distortion, Reply

@@ -1,7 +1,5 @@
 """Effects that replace, interrupt or slow down an entire response."""
 
-from __future__ import annotations
-
 import asyncio
 import socket
 import struct

@@ -1,7 +1,5 @@
 """Fault rules: which requests they match, how often they fire, and their parameters."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Selection of the fault rules for a request or webhook, and application of their effects."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """The registry of all effects, with their parameters and implementations."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field
 from typing import Any

@@ -1,7 +1,5 @@
 """Faults that return the wrong record or version, as a faulty cache or a restored backup would."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

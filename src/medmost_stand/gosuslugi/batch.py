@@ -3,8 +3,6 @@
 The endpoint is the simulator's own design.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 import orjson

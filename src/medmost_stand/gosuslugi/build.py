@@ -1,7 +1,5 @@
 """Assembly of the simulated Gosuslugi: its components, route table and authentication."""
 
-from __future__ import annotations
-
 import uuid
 
 from aiohttp import web

@@ -4,8 +4,6 @@ On the real Gosuslugi, an accredited CA issues the certificate and its owner upl
 its own CA so that the complete registration process can be tested.
 """
 
-from __future__ import annotations
-
 import asyncio
 import secrets
 import tempfile

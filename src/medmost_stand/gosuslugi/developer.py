@@ -4,8 +4,6 @@ The page is the simulator's own design. It uses the same registry and validation
 `developer_api.py`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from typing import Any
 

@@ -4,8 +4,6 @@ The API is the simulator's own design. The developer portal in `developer.py` pr
 on the same registry.
 """
 
-from __future__ import annotations
-
 import orjson
 from aiohttp import web
 

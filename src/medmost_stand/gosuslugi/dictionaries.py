@@ -5,8 +5,6 @@ dictionaries per service. The list of medical organizations has the code that th
 contains the generated organizations.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from typing import Any
 

@@ -3,8 +3,6 @@
 No public specification exists, so the API is the simulator's own design.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 import orjson

@@ -10,8 +10,6 @@ overrides it:
 Such a response contains a token that the client uses to poll for the result.
 """
 
-from __future__ import annotations
-
 import uuid
 from collections.abc import Mapping
 from typing import Any

@@ -1,7 +1,5 @@
 """The fields that Gosuslugi validates, under their Gosuslugi names. Other fields are stored unvalidated."""
 
-from __future__ import annotations
-
 from medmost_stand.data import formats
 from medmost_stand.data.schema import Form, VisitFields, WireField
 

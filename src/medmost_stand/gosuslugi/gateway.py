@@ -3,8 +3,6 @@
 It has one client, and signs in the user of the portal's session. Codes and tokens are kept in memory.
 """
 
-from __future__ import annotations
-
 import base64
 import hashlib
 import hmac

@@ -4,8 +4,6 @@ A client starts a search, polls for the results, and then fetches messages and a
 and limits follow the specification as one public client implements it. The messages are synthetic.
 """
 
-from __future__ import annotations
-
 import uuid
 from collections import Counter
 from collections.abc import Iterator

@@ -4,8 +4,6 @@ The registry determines which systems can request tokens, and with which certifi
 model of partners.gosuslugi.ru and the ESIA technology portal.
 """
 
-from __future__ import annotations
-
 import re
 import uuid
 from collections.abc import Sequence

@@ -4,8 +4,6 @@ These endpoints are the simulator's own design. Order details come from the orde
 follows the real one.
 """
 
-from __future__ import annotations
-
 from aiohttp import web
 
 from medmost_stand.data.record import Record

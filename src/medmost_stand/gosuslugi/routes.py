@@ -1,7 +1,5 @@
 """The route table of the exchange API. It registers the handlers and is the source of `/openapi.json`."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from medmost_stand.gosuslugi.batch import MAX_BATCH_SIZE, GosuslugiBatch

@@ -9,8 +9,6 @@ of the department. `PUT /stand/smev3` injects faults:
 `lose` accepts the event but responds with HTTP 504. They apply to the next `count` events (1 by default).
 """
 
-from __future__ import annotations
-
 import uuid
 from typing import Any, Final
 

@@ -4,8 +4,6 @@ Every COVID-19 vaccination on the portal has a certificate. No login is required
 documents are masked.
 """
 
-from __future__ import annotations
-
 import hashlib
 import uuid
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """The Gosuslugi wire format for errors and for exchange API records (the simulator's own design)."""
 
-from __future__ import annotations
-
 import uuid
 from datetime import datetime
 from typing import Any

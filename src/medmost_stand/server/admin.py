@@ -3,8 +3,6 @@
 The API is available only on the loopback interface, and medmost never uses it.
 """
 
-from __future__ import annotations
-
 import asyncio
 
 import orjson

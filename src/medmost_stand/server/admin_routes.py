@@ -1,7 +1,5 @@
 """Routes of the admin API under /stand/, which are the same for both systems."""
 
-from __future__ import annotations
-
 from medmost_stand.server.admin import Admin
 from medmost_stand.server.api import Parameter, Route
 

@@ -4,8 +4,6 @@ A request passes through fault injection, rate limiting and authentication befor
 `RequestRejected` is converted to the system's error response.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """The HTTP server of one simulated system, and the components that both systems have in common."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field

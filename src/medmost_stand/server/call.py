@@ -1,7 +1,5 @@
 """The request object that is passed to handlers and modified by injected faults."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 

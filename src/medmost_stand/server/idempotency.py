@@ -1,7 +1,5 @@
 """A 24-hour cache of responses, keyed by client and idempotency key."""
 
-from __future__ import annotations
-
 import hashlib
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """Rate limiting with a fixed window of one calendar minute."""
 
-from __future__ import annotations
-
 import math
 
 from medmost_stand.clock import OffsetClock

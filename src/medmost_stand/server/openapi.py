@@ -1,7 +1,5 @@
 """Generation of a system's /openapi.json from the route table that registers its handlers."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from typing import Any

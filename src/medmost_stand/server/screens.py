@@ -4,8 +4,6 @@ A system's templates override the shared ones. The pages use one style sheet, no
 resources.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from functools import cache
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Sessions for a system's web pages: signed cookies, CSRF tokens and flash messages."""
 
-from __future__ import annotations
-
 import base64
 import hashlib
 import hmac

@@ -1,7 +1,5 @@
 """Record the masked traffic of a real system to a file, or replay it."""
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import os

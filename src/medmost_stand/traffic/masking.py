@@ -6,8 +6,6 @@ of one value, such as a SNILS with and without dashes, produce the same replacem
 formats.
 """
 
-from __future__ import annotations
-
 import hmac
 import re
 import unicodedata

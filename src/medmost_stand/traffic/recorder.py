@@ -1,7 +1,5 @@
 """A proxy that forwards requests to a real system unchanged and records them with masking."""
 
-from __future__ import annotations
-
 import asyncio
 from pathlib import Path
 from urllib.parse import urlsplit

@@ -8,8 +8,6 @@ If a recorded response echoed a value of its request, such as an origin ID, the 
 current value. A record that was never fetched by ID is taken from a list or write response.
 """
 
-from __future__ import annotations
-
 import base64
 import copy
 import time

@@ -1,7 +1,5 @@
 """The recording format: JSON Lines, with a header and then one masked exchange per line."""
 
-from __future__ import annotations
-
 import base64
 from collections.abc import Iterable
 from dataclasses import asdict, dataclass

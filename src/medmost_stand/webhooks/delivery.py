@@ -5,8 +5,6 @@ Signatures follow the Standard Webhooks specification (`webhook-id`, `webhook-ti
 that medmost uses to verify them.
 """
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import hashlib

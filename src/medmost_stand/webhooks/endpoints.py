@@ -1,7 +1,5 @@
 """Webhook subscription endpoints. Each system serves them with its own base path and list key."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 

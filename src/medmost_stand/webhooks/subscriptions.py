@@ -1,7 +1,5 @@
 """Webhook subscriptions of a system. There is at most one for each client and URL."""
 
-from __future__ import annotations
-
 import base64
 import binascii
 import uuid

@@ -4,8 +4,6 @@ Each line is one record of one system: `{"system","collection","id","changed_at"
 written to stderr.
 """
 
-from __future__ import annotations
-
 import argparse
 import gc
 import os

@@ -1,7 +1,5 @@
 """Assembly of a complete world. The same arguments produce the same world in any process."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from datetime import date
 from random import Random

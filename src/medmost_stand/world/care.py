@@ -1,7 +1,5 @@
 """Generation of laboratory results, diagnostic results and vaccinations as system-neutral records."""
 
-from __future__ import annotations
-
 from datetime import date, datetime, time, timedelta
 from random import Random
 

@@ -1,7 +1,5 @@
 """Generation of clinics and their branches, doctors, schedules and slots."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 from datetime import date, datetime, time, timedelta

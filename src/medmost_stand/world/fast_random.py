@@ -1,7 +1,5 @@
 """A faster `random.Random` for large worlds, which skips argument validation."""
 
-from __future__ import annotations
-
 from random import Random
 from typing import Protocol
 

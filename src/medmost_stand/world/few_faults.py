@@ -1,7 +1,5 @@
 """`--few-faults`: a world with a handful of varied faults instead of every kind that the tests need."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from medmost_stand.world.model import SYSTEMS, World

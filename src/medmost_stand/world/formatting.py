@@ -1,7 +1,5 @@
 """Value formatting for each system: Russian display formats for Gosuslugi, ISO and numbers for EMIAS."""
 
-from __future__ import annotations
-
 from datetime import date, datetime
 from decimal import Decimal
 

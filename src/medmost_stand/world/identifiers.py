@@ -1,7 +1,5 @@
 """Generation of valid identifiers (ENP, SNILS, INN, OGRN, KPP and OIDs) and of opaque record IDs."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from datetime import date
 from hashlib import blake2b

@@ -1,7 +1,5 @@
 """Laboratory and diagnostic tests, with their units, reference ranges and realistic precision."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from decimal import Decimal
 from functools import cache

@@ -1,7 +1,5 @@
 """The data model of a synthetic world, before it is stored in either system."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from datetime import date, datetime, timedelta, timezone
 from hashlib import blake2b

@@ -4,8 +4,6 @@ The fields and statuses follow recorded orders. The service code is `eserviceId`
 `orderAttributes` contains the policy number and the applicant's comment.
 """
 
-from __future__ import annotations
-
 from datetime import date, datetime, timedelta
 from random import Random
 

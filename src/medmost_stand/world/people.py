@@ -1,7 +1,5 @@
 """Generation of people: names, identifiers, policies and accounts."""
 
-from __future__ import annotations
-
 from datetime import date, timedelta
 from random import Random
 from typing import Literal

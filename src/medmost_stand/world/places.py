@@ -1,7 +1,5 @@
 """Reference data for the generated clinics: streets, opening hours, clinic types and specialties."""
 
-from __future__ import annotations
-
 STREETS = (
     "ул. Академика Анохина", "ул. Вавилова", "Ленинский проспект", "ул. Профсоюзная", "Алтуфьевское шоссе",
     "ул. Хачатуряна", "Волгоградский проспект", "ул. Новокосинская", "Варшавское шоссе", "ул. Кировоградская",

@@ -1,7 +1,5 @@
 """Generation of visits: on free slots, outside the slot grid, and in the past."""
 
-from __future__ import annotations
-
 from datetime import date, datetime, time, timedelta
 from random import Random
 

@@ -4,8 +4,6 @@ Each collection has two functions, `<collection>_emias` and `<collection>_gosusl
 and the simulated user actions use them, so equal records are also equal under the field mapping.
 """
 
-from __future__ import annotations
-
 from medmost_stand.world import formatting
 from medmost_stand.world.model import Body, Record
 

@@ -3,8 +3,6 @@
 Webhooks are dropped and the polling interval is one hour, so each test controls when medmost reads.
 """
 
-from __future__ import annotations
-
 import base64
 import hashlib
 import hmac

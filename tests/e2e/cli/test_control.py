@@ -4,8 +4,6 @@ Commands are forwarded to the process that holds the lock. A second server refus
 shuts down on request.
 """
 
-from __future__ import annotations
-
 import asyncio
 import stat
 import uuid

@@ -1,7 +1,5 @@
 """Test of the demo's start screen and its showcase citizen, whose records appear after linking."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import re

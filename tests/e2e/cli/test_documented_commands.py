@@ -3,8 +3,6 @@
 The tutorials and the backup guide have their own tests, which follow the steps in order.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Run the commands of the quick start, docs/*/index.md, with only the ports and directory changed."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import signal

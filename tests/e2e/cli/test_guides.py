@@ -8,8 +8,6 @@ page's examples. With the exchange API, the examples of every other page then ru
 installation, so a new page needs no test.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import sys

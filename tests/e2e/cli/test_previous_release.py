@@ -3,8 +3,6 @@
 `make test-rollback` builds the previous release with its own dependencies and runs these tests.
 """
 
-from __future__ import annotations
-
 import asyncio
 import csv
 import os

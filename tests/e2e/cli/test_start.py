@@ -1,7 +1,5 @@
 """Tests that `medmost status` is cheap while the service runs, and never prevents it from starting."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import sys

@@ -1,7 +1,5 @@
 """Tests for the email alert and the commands when a field is renamed while the server is running."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import AsyncExitStack
 from pathlib import Path

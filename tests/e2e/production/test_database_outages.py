@@ -1,7 +1,5 @@
 """Running processes survive a restart, a failover and a lock of their database, and lose no write."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 from pathlib import Path

@@ -1,7 +1,5 @@
 """*Rollback* (docs/en/backup.md) on PostgreSQL with FER and REMD, to the source of the previous release."""
 
-from __future__ import annotations
-
 import os
 import re
 from contextlib import asynccontextmanager

@@ -3,8 +3,6 @@
 `tests/disk` injects a full disk at every write.
 """
 
-from __future__ import annotations
-
 import os
 import subprocess
 from collections.abc import Iterator

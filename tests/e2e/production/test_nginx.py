@@ -1,7 +1,5 @@
 """medmost behind a real nginx with the shipped configuration."""
 
-from __future__ import annotations
-
 import asyncio
 import ssl
 from collections.abc import Iterator

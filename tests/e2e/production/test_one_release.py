@@ -1,7 +1,5 @@
 """One release at a time uses a database."""
 
-from __future__ import annotations
-
 import os
 import sqlite3
 from contextlib import closing

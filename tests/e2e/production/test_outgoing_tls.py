@@ -1,7 +1,5 @@
 """Synchronization through a real nginx that requires a client certificate, and through the GOST gateway."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from pathlib import Path

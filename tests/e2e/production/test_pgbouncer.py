@@ -1,7 +1,5 @@
 """medmost works through PgBouncer in session mode, and refuses to start in the other modes."""
 
-from __future__ import annotations
-
 import shutil
 import subprocess
 from collections.abc import Iterator

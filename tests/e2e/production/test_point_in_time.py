@@ -1,7 +1,5 @@
 """The commands of docs/en/city.md, on a real primary and a synchronous standby."""
 
-from __future__ import annotations
-
 import json
 import re
 import shlex

@@ -1,7 +1,5 @@
 """No value outlives its consent, and each role sees only the values that `users.md` grants it."""
 
-from __future__ import annotations
-
 import os
 import pickle
 import subprocess

@@ -1,7 +1,5 @@
 """Tests for sign-in through a real third-party OpenID provider that requires PKCE."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Iterator
 from contextlib import asynccontextmanager
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Tests for two people with one policy number, and for one person with two accounts."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

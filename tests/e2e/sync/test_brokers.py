@@ -1,7 +1,5 @@
 """Tests that changing two URLs is enough to synchronize with PostgreSQL and a broker."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable
 from pathlib import Path

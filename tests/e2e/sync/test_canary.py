@@ -1,7 +1,5 @@
 """Tests that no personal data appears in logs, metrics, pages, URLs, notifications or database files."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import pty

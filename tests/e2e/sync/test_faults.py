@@ -3,8 +3,6 @@
 The faults are injected during simulated user activity. `make chaos ARGS=--faults` runs them for longer.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 from collections.abc import AsyncIterator

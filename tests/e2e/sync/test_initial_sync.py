@@ -1,7 +1,5 @@
 """Tests for an initial synchronization by commands, verified independently against the field tables."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import AsyncIterator
 from dataclasses import dataclass

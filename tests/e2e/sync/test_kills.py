@@ -1,7 +1,5 @@
 """Tests that killing medmost between two faulty systems neither loses nor duplicates a write."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

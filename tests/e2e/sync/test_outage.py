@@ -1,7 +1,5 @@
 """Tests that the systems converge after an outage and that contacts are notified only once."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import re

@@ -3,8 +3,6 @@
 See rule: moved-visit-stays-paired.
 """
 
-from __future__ import annotations
-
 from datetime import date, datetime, time, timedelta, timezone
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """Tests that the hub gets a timely and correct response however slow EMIAS is."""
 
-from __future__ import annotations
-
 import os
 import time
 from collections.abc import AsyncIterator

@@ -1,7 +1,5 @@
 """Tests that webhooks alone synchronize changes within seconds, with polling set to one hour."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections import Counter

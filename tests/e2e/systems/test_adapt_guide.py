@@ -1,7 +1,5 @@
 """Run the commands of the guide to adapting EMIAS against an API with writes and a per-patient list."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 import shlex

@@ -1,7 +1,5 @@
 """РЭМД, КУ ФЭР, ФЕРЗЛ and СМЭВ 3 work together through kills, and the audit finds nothing."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import aiohttp

@@ -1,7 +1,5 @@
 """Tests for changing the Gosuslugi channel of a kind that already has records."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Tests for connecting a custom clinic system with a system file and kinds, as the manual describes."""
 
-from __future__ import annotations
-
 import shutil
 from pathlib import Path
 

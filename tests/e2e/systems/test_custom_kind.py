@@ -1,7 +1,5 @@
 """Tests for a custom kind and for a field that the simulated EMIAS renames at run time."""
 
-from __future__ import annotations
-
 import re
 import shutil
 from pathlib import Path

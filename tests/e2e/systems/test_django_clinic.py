@@ -1,7 +1,5 @@
 """A clinic on stock Django REST Framework is synchronized in both directions by files alone."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import shutil

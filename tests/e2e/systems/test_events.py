@@ -1,7 +1,5 @@
 """Tests for sending request statuses to the simulated portal as SMEV 3 events."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

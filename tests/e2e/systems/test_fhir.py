@@ -1,7 +1,5 @@
 """Tests for synchronization with third-party FHIR servers in place of EMIAS."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Every resource that medmost writes is valid according to HAPI FHIR's R4 validator."""
 
-from __future__ import annotations
-
 import aiohttp
 import pytest
 

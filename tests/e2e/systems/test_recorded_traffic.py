@@ -1,7 +1,5 @@
 """Test that records a session with personal data masked, and replays it without the systems."""
 
-from __future__ import annotations
-
 import contextlib
 import shutil
 from pathlib import Path

@@ -3,8 +3,6 @@
 tests/stand/test_entry_points.py checks that every simulator route rejects invalid credentials.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 from itertools import pairwise

@@ -1,7 +1,5 @@
 """The checks that a console action does what its page says. The cases are in `action_cases`."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Awaitable, Callable, Mapping

@@ -1,7 +1,5 @@
 """Test helper that lists the conflicts in a given state (at most 1,000)."""
 
-from __future__ import annotations
-
 from medmost.crypto.cipher import Cipher
 from medmost.store.records.conflicts import ConflictFilter, StoredConflict, page
 from medmost.store.transaction import Transaction

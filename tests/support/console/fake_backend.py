@@ -1,7 +1,5 @@
 """A console backend with a fixed status."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

@@ -1,7 +1,5 @@
 """A published result whose copy has changed without polling noticing it."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from medmost.domain.record import Side

@@ -1,7 +1,5 @@
 """A console whose visits are in double entry, with one linked citizen and a clerk of her clinic."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from datetime import UTC, datetime, timedelta

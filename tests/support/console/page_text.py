@@ -1,7 +1,5 @@
 """The text that a user sees on a page."""
 
-from __future__ import annotations
-
 import re
 from html import unescape
 

@@ -1,7 +1,5 @@
 """The table of the roles that may use each route."""
 
-from __future__ import annotations
-
 import csv
 import re
 from pathlib import Path

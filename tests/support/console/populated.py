@@ -1,7 +1,5 @@
 """Test data for the console, with a pending item on every page so that every action is available."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 
 from medmost.domain.record import Side

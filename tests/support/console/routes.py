@@ -1,7 +1,5 @@
 """Helpers that list the console's user-facing routes and build a URL path for each."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 

@@ -6,8 +6,6 @@ The operations and the database are real, and there is an account for every role
         await client.request("GET", "/api/v1/conflicts")
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager

@@ -1,7 +1,5 @@
 """Register the console's routes once per process. Litestar needs about 0.4 s to do it."""
 
-from __future__ import annotations
-
 from copy import copy
 from functools import cache
 

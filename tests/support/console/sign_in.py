@@ -1,7 +1,5 @@
 """A console with its own clock, for tests of signing in."""
 
-from __future__ import annotations
-
 import asyncio
 import sqlite3
 from collections.abc import AsyncIterator

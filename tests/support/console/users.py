@@ -1,7 +1,5 @@
 """Console users for tests: a database with one account per role, and sign-in helpers."""
 
-from __future__ import annotations
-
 import re
 import sqlite3
 import tempfile

@@ -1,7 +1,5 @@
 """A console whose work list has conflicts in two clinics."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from pathlib import Path

@@ -1,7 +1,5 @@
 """An environment with one linked patient, whose results and vaccinations are sent as signed documents."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Mapping, Sequence
 from contextlib import asynccontextmanager
 from pathlib import Path

@@ -1,7 +1,5 @@
 """A console in which a doctor signs real documents, over the in-memory clinic."""
 
-from __future__ import annotations
-
 import dataclasses
 import re
 from collections.abc import AsyncIterator

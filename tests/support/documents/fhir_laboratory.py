@@ -1,7 +1,5 @@
 """A FHIR clinic whose results have everything that a signed document requires."""
 
-from __future__ import annotations
-
 from medmost.systems.fhir.identifiers import SNILS
 from support.memory.fhir_clinic import FhirClinic, coded, directory, observation, patient, policy, ref, report
 

@@ -1,7 +1,5 @@
 """A small package of rules in the ministry's layout, which forbids the conclusion «Анемия»."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from support.documents.samples import EDITIONS

@@ -1,7 +1,5 @@
 """Sample documents, rendered with the simulator's dictionaries or with the official ones."""
 
-from __future__ import annotations
-
 import re
 from datetime import datetime
 from functools import cache

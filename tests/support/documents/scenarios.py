@@ -6,8 +6,6 @@ once. No document of an unlinked patient may ever be registered.
 To run more scenarios, use `make simulate ARGS="--documents 100 --seed N"`.
 """
 
-from __future__ import annotations
-
 import asyncio
 import random
 import re

@@ -1,7 +1,5 @@
 """Validation of documents against the official XSD and Schematron rules, which are not in the repository."""
 
-from __future__ import annotations
-
 import os
 from functools import cache
 

@@ -1,7 +1,5 @@
 """Unsigned documents from several clinics, doctors and days."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from medmost.domain.record import Side

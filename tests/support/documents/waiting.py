@@ -1,7 +1,5 @@
 """A document that waits for a doctor's signature."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from medmost.domain.record import Side

@@ -3,8 +3,6 @@
 They use only the simulator's exports and write log, not medmost's own reports.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections import Counter, defaultdict

@@ -1,7 +1,5 @@
 """Run the commands that docs/en/backup.md prints for PostgreSQL."""
 
-from __future__ import annotations
-
 import os
 import sys
 from pathlib import Path

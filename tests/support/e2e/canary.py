@@ -1,7 +1,5 @@
 """A patient with unique values, and a search that finds these values in any format or encoding."""
 
-from __future__ import annotations
-
 import base64
 import re
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """A patient with unique personal data, which tests then search for."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from contextlib import AsyncExitStack, asynccontextmanager
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """An HTTP client for the citizen's page, including the sign-in through ESIA."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager

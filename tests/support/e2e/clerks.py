@@ -1,7 +1,5 @@
 """Simulated clerks who enter each policy in both systems, make typos, and review the reported differences."""
 
-from __future__ import annotations
-
 import asyncio
 import random
 from collections.abc import Callable

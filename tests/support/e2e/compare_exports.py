@@ -1,7 +1,5 @@
 """Compare the exports of both systems independently of medmost's mappings."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 

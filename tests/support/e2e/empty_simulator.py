@@ -1,7 +1,5 @@
 """A simulator without registered clients, and a new configuration directory."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import AsyncIterator, Iterable
 from contextlib import asynccontextmanager

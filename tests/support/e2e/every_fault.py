@@ -4,8 +4,6 @@ The systems must converge after the faults are removed. For a longer run, use
 `make chaos ARGS="--faults --seconds 60 --mixture 600"`.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import random

@@ -4,8 +4,6 @@ Users change policies in both systems, and each system's own history must show e
 For a longer run, use `make chaos-fhir ARGS="--server hapi --kills 100 --people 150 --seed 7"`.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import os

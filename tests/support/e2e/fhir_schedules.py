@@ -1,7 +1,5 @@
 """Two doctors' schedules on a shared FHIR server, which staff edit and citizens book."""
 
-from __future__ import annotations
-
 from datetime import datetime, timedelta
 
 from medmost.domain.values.moscow_time import MOSCOW

@@ -1,7 +1,5 @@
 """Gateways to ESIA for end-to-end tests: their settings, and the simulator's citizens as their accounts."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import dataclass
 from datetime import date

@@ -1,7 +1,5 @@
 """Read the manual's shell blocks and run them in Bash."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

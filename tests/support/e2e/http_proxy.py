@@ -1,7 +1,5 @@
 """A proxy between medmost and a system. Tests can replace responses or edit the records in them."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """An HTTP client that calls medmost as the hub (КУ ФЭР) does, and helpers that inspect EMIAS."""
 
-from __future__ import annotations
-
 import aiohttp
 from lxml import etree
 

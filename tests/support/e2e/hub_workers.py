@@ -5,8 +5,6 @@ or loses them. After the faults stop, a confirmed booking must exist, a rejected
 have two patients. For a longer run, use `make simulate-bookings ARGS="--workers 300 --seed N"`.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import random

@@ -3,8 +3,6 @@
 For a longer run, use `make chaos`, or `python -m support.e2e.kills --kills 200 --seconds 600 --seed 7`.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import os

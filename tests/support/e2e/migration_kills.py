@@ -5,8 +5,6 @@
 Kills are timed in CPU seconds, so that they cover the entire migration even on a busy machine.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import os

@@ -1,7 +1,5 @@
 """A contact for notifications, and the personal data that they must not contain."""
 
-from __future__ import annotations
-
 from support.e2e.processes import Systems
 
 

@@ -9,8 +9,6 @@ The tests of startup itself run the installed `medmost` and `medmost-stand` exec
 The server is `prefork_server.py`. Shell scripts reach it through the executables in `launchers()`.
 """
 
-from __future__ import annotations
-
 import asyncio
 import atexit
 import os

@@ -3,8 +3,6 @@
 It preloads only modules and caches that do not depend on a configuration. It must not start threads.
 """
 
-from __future__ import annotations
-
 import asyncio
 import atexit
 import gc

@@ -11,8 +11,6 @@
 Each process is stopped at the end of its block. A test can stop or kill it earlier through these objects.
 """
 
-from __future__ import annotations
-
 import asyncio
 import csv
 import os

@@ -1,7 +1,5 @@
 """Servers, workers and a verifiable write load for tests of a production setup."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

@@ -1,7 +1,5 @@
 """Commands and checks for the tests of recovery."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from pathlib import Path

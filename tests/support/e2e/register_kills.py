@@ -3,8 +3,6 @@
 For a longer run, use `make chaos-remd ARGS="--kills 20 --patients 15 --seed 7"`.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import random

@@ -1,7 +1,5 @@
 """A clinic that uses only the official dictionaries' codes, as resources for a FHIR server."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from datetime import UTC, datetime, timedelta
 from typing import Any

@@ -1,7 +1,5 @@
 """A real SMTP server on a free port that stores the messages it receives."""
 
-from __future__ import annotations
-
 import email
 import email.policy
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """An RFC 3161 timestamping service on a free port. OpenSSL signs its responses."""
 
-from __future__ import annotations
-
 import subprocess
 import threading
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """User actions in the simulated systems, such as booking a visit or entering a lab result."""
 
-from __future__ import annotations
-
 import uuid
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager

@@ -1,7 +1,5 @@
 """The engine's transactions without its loops or any system."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import msgspec

@@ -1,7 +1,5 @@
 """Each way in which a pair can be blocked."""
 
-from __future__ import annotations
-
 from medmost.sync.matching.link_checks import report_death
 from medmost.sync.rereads.patient_links import close_link
 

@@ -1,7 +1,5 @@
 """A unit of work on an empty database, and pairs to plan in it."""
 
-from __future__ import annotations
-
 import sqlite3
 from collections.abc import Iterator
 from contextlib import closing

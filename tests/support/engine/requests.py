@@ -1,7 +1,5 @@
 """Claimed requests for the tests of send slots."""
 
-from __future__ import annotations
-
 from medmost.domain.record import Side
 from medmost.sync.outbound.send import OutboundRequest
 

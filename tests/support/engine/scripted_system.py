@@ -1,7 +1,5 @@
 """A system that responds from a script, and requests for it."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from medmost.domain.errors import MedmostError

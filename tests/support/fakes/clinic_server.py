@@ -5,8 +5,6 @@ Responses are wrapped in an envelope, and errors have status 200. IDs are intege
 zone, pages are numbered from 1, and a write specifies the expected version in its body.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from datetime import datetime, timedelta

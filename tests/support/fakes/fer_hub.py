@@ -8,8 +8,6 @@ For example:
         response = await hub.book(slot)  # `response.code` is "SUCCESS" or an error code
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager

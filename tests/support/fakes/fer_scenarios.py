@@ -9,8 +9,6 @@ it instead runs two real workers on PostgreSQL for 300 seconds and kills them re
 (`support/e2e/hub_workers.py`).
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import random

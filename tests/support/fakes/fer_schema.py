@@ -1,7 +1,5 @@
 """Validate version 2 messages of КУ ФЭР against the served schema and, if it is present, the official one."""
 
-from __future__ import annotations
-
 import copy
 import os
 from functools import cache

@@ -1,7 +1,5 @@
 """A fake ФЕРЗЛ client, and validation against the official schema, which is not in the repository."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from lxml import etree

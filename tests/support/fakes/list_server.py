@@ -1,7 +1,5 @@
 """A list endpoint with each style of pagination, and a connector for it."""
 
-from __future__ import annotations
-
 from typing import Any
 from urllib.parse import parse_qs, urlsplit
 

@@ -1,7 +1,5 @@
 """A fictional clinic API in which every resource has its own conventions, and its OpenAPI description."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 from typing import Any, NamedTuple
 

@@ -1,7 +1,5 @@
 """A minimal OpenID provider built on Authlib, with discovery, mandatory PKCE and nonce, and ID tokens."""
 
-from __future__ import annotations
-
 import threading
 import time
 from collections.abc import Callable, Iterator

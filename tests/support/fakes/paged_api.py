@@ -1,7 +1,5 @@
 """A list endpoint with every common style of pagination, whose rows can change between requests."""
 
-from __future__ import annotations
-
 import base64
 from datetime import UTC, datetime, timedelta
 from email.utils import format_datetime

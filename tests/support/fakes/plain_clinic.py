@@ -1,7 +1,5 @@
 """A fictional clinic with a plain REST API. Records refer to each other by ID, and visits have no update."""
 
-from __future__ import annotations
-
 import tomllib
 from datetime import UTC, datetime, timedelta, timezone
 from pathlib import Path

@@ -1,7 +1,5 @@
 """A fake РЭМД that accepts registration requests, then fetches the files and calls back during `work`."""
 
-from __future__ import annotations
-
 import asyncio
 import base64
 from collections import Counter

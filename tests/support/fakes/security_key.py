@@ -1,7 +1,5 @@
 """A passkey for tests without a browser."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

@@ -5,8 +5,6 @@ sorted by number, and has no conditional writes. `archive` returns rows keyed by
 a server error. Each is described by a system file, `tests/contract/unusual_clinics/NAME.yaml`.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager

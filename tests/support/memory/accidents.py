@@ -1,7 +1,5 @@
 """A clinic whose results can lose a field without new versions, and what its patient then sees."""
 
-from __future__ import annotations
-
 from copy import deepcopy
 
 from medmost.features.daily_work.tasks import grouping

@@ -7,8 +7,6 @@ A test changes the systems or injects faults, and then synchronizes them:
         await env.synchronize()
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Mapping
 from contextlib import asynccontextmanager
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Backlogs for tests of the order of work."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 
 from medmost.domain.record import Side

@@ -1,7 +1,5 @@
 """Many citizens, linked in one import."""
 
-from __future__ import annotations
-
 from medmost.domain.record import Side
 from medmost.features.citizens.links import bulk_import_service
 from medmost.features.citizens.links.schemas import ImportLinks

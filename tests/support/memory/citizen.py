@@ -1,7 +1,5 @@
 """The service behind the citizen's pages, over an in-memory medmost and without the ЕСИА login."""
 
-from __future__ import annotations
-
 from functools import partial
 from pathlib import Path
 from types import SimpleNamespace

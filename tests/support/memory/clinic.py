@@ -1,7 +1,5 @@
 """A clinic that registers patients and corrects their policies, for tests of links and numbers."""
 
-from __future__ import annotations
-
 from importlib import import_module
 from types import SimpleNamespace
 from typing import Any

@@ -1,7 +1,5 @@
 """An operator's work on the conflicts of an in-memory environment."""
 
-from __future__ import annotations
-
 from functools import partial
 from typing import Any
 

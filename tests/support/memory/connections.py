@@ -1,7 +1,5 @@
 """Two clinics and a linked patient, for tests of connections."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from datetime import UTC, datetime

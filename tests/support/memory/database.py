@@ -1,7 +1,5 @@
 """An SQLite database that runs each unit of work on the test's own thread."""
 
-from __future__ import annotations
-
 import asyncio
 import sqlite3
 import tempfile

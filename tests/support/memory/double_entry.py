@@ -1,7 +1,5 @@
 """Simulated clerks who enter the same records in both systems, for tests of double entry and gates."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
 from functools import partial

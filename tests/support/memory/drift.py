@@ -1,7 +1,5 @@
 """Policies whose format changes, and the fields that are held as a result."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Callable, Iterator
 from contextlib import asynccontextmanager, contextmanager
 from functools import partial

@@ -1,7 +1,5 @@
 """Two patients with records, one of whom a test erases."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from medmost.domain.record import BOTH, Side

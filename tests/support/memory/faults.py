@@ -1,7 +1,5 @@
 """Fault injection for in-memory systems: outages, lost responses, rejections and races."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable
 from dataclasses import dataclass

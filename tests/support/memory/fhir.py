@@ -1,7 +1,5 @@
 """An in-memory FHIR R4 server, used as an HTTP transport. It returns at most 50 resources on a page."""
 
-from __future__ import annotations
-
 import hashlib
 import re
 from collections.abc import Callable

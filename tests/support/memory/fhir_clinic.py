@@ -1,7 +1,5 @@
 """Small FHIR resources, and medmost's FHIR connector and mappings over the in-memory server."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from datetime import timedelta

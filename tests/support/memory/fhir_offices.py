@@ -1,7 +1,5 @@
 """Doctors with rooms, Schedules and Slots, and visits in the form that a clinic's staff enter."""
 
-from __future__ import annotations
-
 from datetime import datetime, timedelta
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Read FHIR resources as releases 0.8.0 to 0.11.0 did, and verify them after the upgrade."""
 
-from __future__ import annotations
-
 import pytest
 
 from medmost.config.settings import AuditSettings

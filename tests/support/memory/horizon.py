@@ -1,7 +1,5 @@
 """Dated records on both sides of the history horizon."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from datetime import UTC, datetime

@@ -1,7 +1,5 @@
 """A database with many policies, and the cost of polling it."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from typing import Any
 

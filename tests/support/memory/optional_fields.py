@@ -1,7 +1,5 @@
 """Policies of which only some have an optional field."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from medmost.domain.record import Doc, Side

@@ -1,7 +1,5 @@
 """Three linked patients with visits and results, for scenarios with restores and swaps."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 from typing import Any
 

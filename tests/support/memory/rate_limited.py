@@ -1,7 +1,5 @@
 """An engine on a simulated clock whose writes to Gosuslugi pass through the real rate limit and batching."""
 
-from __future__ import annotations
-
 import asyncio
 import random
 import time

@@ -1,7 +1,5 @@
 """The storage of an in-memory system, and the changes that its users make: `put`, `edit` and `remove`."""
 
-from __future__ import annotations
-
 import copy
 from collections.abc import Callable
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """Actions and checks for tests of one patient's results in the in-memory systems."""
 
-from __future__ import annotations
-
 from medmost.domain.read_purposes import REPAIR
 from medmost.domain.record import Side
 from medmost.features.reconciliation.audit.compare import audit

@@ -1,7 +1,5 @@
 """Wire documents that are built from the examples in the mapping files."""
 
-from __future__ import annotations
-
 from datetime import datetime, timedelta, timezone
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Edits that a system does not announce."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from support.memory.app import MemoryEnv

@@ -1,7 +1,5 @@
 """Policies in numbers that can trigger a safety stop."""
 
-from __future__ import annotations
-
 from medmost.domain.record import Side
 from medmost.mapping import load_mappings
 from medmost.store.controls import safety_stops

@@ -1,7 +1,5 @@
 """A clinic whose records cause tasks."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """A clinic whose API announces neither deletions nor edits of rows, and a medmost that verifies it."""
 
-from __future__ import annotations
-
 from contextlib import asynccontextmanager
 from datetime import UTC, datetime, timedelta
 from email.utils import format_datetime

@@ -1,7 +1,5 @@
 """Run upgrade steps on data that a test has stored in an old form."""
 
-from __future__ import annotations
-
 from functools import partial
 
 from medmost.store import settings

@@ -1,7 +1,5 @@
 """A test patient, Anna, and visits at the time used in the mapping's example."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from medmost.domain.record import Side

@@ -3,8 +3,6 @@
 Release 0.8.0 runs this file as a script to create a database, so it uses only what that release has.
 """
 
-from __future__ import annotations
-
 import asyncio
 import pickle
 import sys

@@ -1,7 +1,5 @@
 """Search every column of the database, and every page and export of the console, for marked values."""
 
-from __future__ import annotations
-
 import io
 import itertools
 import re

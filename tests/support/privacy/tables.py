@@ -1,7 +1,5 @@
 """How the rows of each table end. A new table must be listed here, and `security.md` must agree."""
 
-from __future__ import annotations
-
 NO_PATIENT_DATA = """
     account activity alembic_version audit_coverage body_dictionary books brake checkpoint clinic_activity
     clinic_count console_session contact credential cursor dictionary drift entry_count event key_ring lease

@@ -1,7 +1,5 @@
 """A simulator that listens on local ports."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 

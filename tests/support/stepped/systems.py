@@ -5,8 +5,6 @@ is in transit. At each pause point, the driver can resume the caller, raise an e
 abandoned request can still arrive.
 """
 
-from __future__ import annotations
-
 import copy
 from collections.abc import AsyncIterator, Callable, Coroutine, Generator
 from dataclasses import dataclass, field

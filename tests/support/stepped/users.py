@@ -4,8 +4,6 @@ Every entered value is unique, so the final state reveals which edit survived. `
 replaced which, and which systems have contained each value.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from dataclasses import dataclass, field
 from typing import Any

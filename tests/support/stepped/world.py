@@ -4,8 +4,6 @@ The context, database, `Poller`, `Receiver`, `claim`, `send` and `apply_results`
 coroutines are stepped explicitly, so a worker can pause, fail or be killed before and after every request.
 """
 
-from __future__ import annotations
-
 import contextvars
 import sqlite3
 import tempfile

@@ -1,7 +1,5 @@
 """Tests that an OpenID provider's invalid keys are skipped, so that they do not block sign-in."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -3,8 +3,6 @@
 Each test changes one aspect of a fake provider's responses.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from base64 import urlsafe_b64encode

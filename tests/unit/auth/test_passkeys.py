@@ -3,8 +3,6 @@
 A response is valid only once, for a limited time, for this console's origin and from a key of the account.
 """
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -3,8 +3,6 @@
 Unknown addresses are slowed down. An address from which the user has already signed in is not.
 """
 
-from __future__ import annotations
-
 import pytest
 
 from medmost.auth.throttle import (

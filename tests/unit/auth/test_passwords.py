@@ -1,7 +1,5 @@
 """Tests for password strength rules and exact password comparison."""
 
-from __future__ import annotations
-
 import pytest
 
 from medmost.auth import passwords

@@ -1,7 +1,5 @@
 """Tests for one-time codes (RFC 6238) and for the recovery codes that replace a lost phone."""
 
-from __future__ import annotations
-
 import pytest
 
 from medmost.auth import second_factor

@@ -3,8 +3,6 @@
 A user who exceeds the limit has to give a reason, and the security officer is notified.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import aiohttp

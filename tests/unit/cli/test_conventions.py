@@ -1,7 +1,5 @@
 """Tests for global options, aliases, suggestions, shell completion and the choice of language."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

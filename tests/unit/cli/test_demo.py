@@ -1,7 +1,5 @@
 """Tests that starting a demo never affects a running demo or unrelated files."""
 
-from __future__ import annotations
-
 import socket
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """`--fhir-data` reads bundles and NDJSON files as generators and servers export them."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The addresses on the demo's start screen."""
 
-from __future__ import annotations
-
 import pytest
 
 from medmost_demo.welcome import tasks_suggestion

@@ -1,7 +1,5 @@
 """Tests that `--help` uses the requested language for every command and option."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """Tests that a command imports only the modules it needs, because every call pays the startup cost."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 

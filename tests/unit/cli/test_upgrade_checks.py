@@ -1,7 +1,5 @@
 """The checks before an upgrade leave the database alone, and an unsupported SQLite is rejected."""
 
-from __future__ import annotations
-
 import sqlite3
 from pathlib import Path
 

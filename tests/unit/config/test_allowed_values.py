@@ -1,7 +1,5 @@
 """Tests that the description of a format's allowed values is translated into Russian."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

@@ -1,7 +1,5 @@
 """Tests that a configuration either loads or reports the file, the line and the fix for each error."""
 
-from __future__ import annotations
-
 import base64
 import codecs
 import os

@@ -1,7 +1,5 @@
 """Tests for parsing the email addresses, Telegram chats and phone numbers of notification recipients."""
 
-from __future__ import annotations
-
 import pytest
 
 from medmost.domain.values.contacts import ADDRESS_PARSERS, ContactMethod, InvalidAddress

@@ -1,7 +1,5 @@
 """Commands name the configuration files that the running service has not loaded."""
 
-from __future__ import annotations
-
 import asyncio
 from functools import partial
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Tests that `system = "NAME"` selects the system file of a side and the available kinds."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from types import SimpleNamespace
 from typing import cast

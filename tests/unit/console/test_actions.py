@@ -1,7 +1,5 @@
 """Every state-changing route does what its page says. The cases are in `support/console/action_cases`."""
 
-from __future__ import annotations
-
 from collections import Counter
 from pathlib import Path
 

@@ -4,8 +4,6 @@ No request may cause a server error or an undocumented response. Record values m
 role that is not allowed to see them.
 """
 
-from __future__ import annotations
-
 import itertools
 import os
 from collections.abc import Iterator

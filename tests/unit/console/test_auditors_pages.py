@@ -1,7 +1,5 @@
 """Tests for the pages that auditors use: the journal, audit findings and promotion criteria."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

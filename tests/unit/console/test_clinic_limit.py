@@ -1,7 +1,5 @@
 """A user who is limited to one clinic gets no figure of another, on any page, file or route."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import AsyncIterator
 from pathlib import Path

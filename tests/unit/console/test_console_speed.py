@@ -1,7 +1,5 @@
 """Tests that pages do little work on a large database, and that the overview scans no large table."""
 
-from __future__ import annotations
-
 import itertools
 import sqlite3
 from collections.abc import AsyncIterator

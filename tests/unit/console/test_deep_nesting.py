@@ -1,7 +1,5 @@
 """Tests for request bodies that are nested too deeply to parse."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Tests that help search ignores word endings and finds sections in the page's language."""
 
-from __future__ import annotations
-
 import pytest
 
 from medmost.console.manual import page, search

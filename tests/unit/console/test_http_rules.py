@@ -1,7 +1,5 @@
 """Tests for the standard HTTP behavior that clients and monitoring tools expect (RFC 9110)."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Tests for how pages present records, audit results, causes of invalid data and empty lists."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import AsyncIterator
 from html import unescape

@@ -3,8 +3,6 @@
 With `MEDMOST_FULL=1`, the larger state has 50,000 held results and 1,000 suspended links.
 """
 
-from __future__ import annotations
-
 import os
 from collections import Counter
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Tests that long lists are paginated, so that page size does not grow with the amount of data."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

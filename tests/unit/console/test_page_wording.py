@@ -3,8 +3,6 @@
 This applies to fields, kinds, systems, stages and states.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import AsyncIterator
 from pathlib import Path

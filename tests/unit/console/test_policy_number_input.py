@@ -4,8 +4,6 @@ Every input accepts a number in groups of four digits, as printed on the card. A
 at its field.
 """
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Each role starts at its own work, and exports and histories name what their reader needs."""
 
-from __future__ import annotations
-
 import csv
 import html
 import io

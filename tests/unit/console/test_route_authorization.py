@@ -5,8 +5,6 @@ the application's routes, so a new route fails these tests until its access is d
 `records` column specifies whose records a route can access.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Iterator
 from dataclasses import replace
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Pages and commands call a correction, a withdrawn copy and a suspended link by their names."""
 
-from __future__ import annotations
-
 from datetime import UTC, date, datetime, timedelta
 from pathlib import Path
 from types import SimpleNamespace

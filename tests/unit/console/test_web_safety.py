@@ -1,7 +1,5 @@
 """Tests for security headers, cookies, sessions and the handling of malformed requests."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 import sqlite3

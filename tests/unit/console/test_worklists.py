@@ -1,7 +1,5 @@
 """Tests for work lists: filtering and sorting by URL parameters, printing and counts."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Tests for encrypted bodies, blind indexes and origin IDs, which cannot be forged without the key."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

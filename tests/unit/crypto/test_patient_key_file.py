@@ -1,7 +1,5 @@
 """The patient key file: destruction, crashes, conversion and cost."""
 
-from __future__ import annotations
-
 import os
 from hashlib import blake2s, sha256
 from pathlib import Path

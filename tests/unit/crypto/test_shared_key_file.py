@@ -1,7 +1,5 @@
 """Several processes share the patient key file."""
 
-from __future__ import annotations
-
 import errno
 import tempfile
 from concurrent.futures import ThreadPoolExecutor

@@ -1,7 +1,5 @@
 """The writes for an appointment whose two records have changed (rule: clinic-decides)."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 
 import pytest

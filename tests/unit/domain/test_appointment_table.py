@@ -1,7 +1,5 @@
 """The decision table under random interleavings of both systems' events and lost messages."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from random import Random
 

@@ -1,7 +1,5 @@
 """The decision whether a time can be booked, and the explanations for the citizen."""
 
-from __future__ import annotations
-
 from datetime import date
 
 import pytest

@@ -1,7 +1,5 @@
 """Bulkheads: a slow kind or patient uses at most a fifth of the request slots, so others can proceed."""
 
-from __future__ import annotations
-
 import asyncio
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """The changes that correct a result (rule: marks-are-not-changes)."""
 
-from __future__ import annotations
-
 import pytest
 
 from medmost.domain.corrections import corrected_fields

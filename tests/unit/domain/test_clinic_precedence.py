@@ -1,7 +1,5 @@
 """The merge and retraction rules that protect the clinic's records and keep the portal's copies true."""
 
-from __future__ import annotations
-
 import pytest
 from msgspec.structs import replace
 

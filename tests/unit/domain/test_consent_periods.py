@@ -1,7 +1,5 @@
 """One reader finds the term of a consent in its text and in a term column."""
 
-from __future__ import annotations
-
 from datetime import date
 
 import pytest

@@ -1,7 +1,5 @@
 """A consent is valid only for the person who gave it, and only at a suitable age."""
 
-from __future__ import annotations
-
 from datetime import UTC, date, datetime
 from itertools import permutations
 from typing import Any

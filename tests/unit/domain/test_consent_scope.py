@@ -1,7 +1,5 @@
 """The data types that a consent covers, and its stored form (rule: consent-covers-record)."""
 
-from __future__ import annotations
-
 import pytest
 from msgspec.structs import replace
 

@@ -4,8 +4,6 @@ A history is written as rows `STATUS@MINUTE`, with the current one last. `#ID` i
 origin, and `:TEXT` its comment.
 """
 
-from __future__ import annotations
-
 import re
 from datetime import datetime
 

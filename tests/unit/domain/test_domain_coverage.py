@@ -1,7 +1,5 @@
 """The domain is pure, and its own tests cover every branch without exclusions."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

@@ -1,7 +1,5 @@
 """Tests for comparing the two entries of one record during double entry."""
 
-from __future__ import annotations
-
 import msgspec
 
 from medmost.domain.kinds import Field, Kind, Owner, Style

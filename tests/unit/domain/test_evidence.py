@@ -2,8 +2,6 @@
 checks.
 """
 
-from __future__ import annotations
-
 import math
 from types import ModuleType
 

@@ -1,7 +1,5 @@
 """The pure rules for omitted values and for keys with optional parts."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

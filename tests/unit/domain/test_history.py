@@ -1,7 +1,5 @@
 """Request histories: matching rows, finding missing rows and merging."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from hypothesis import given

@@ -1,7 +1,5 @@
 """Patient matching never relies on names alone, and ambiguity requires review (rule: never-by-name)."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import msgspec

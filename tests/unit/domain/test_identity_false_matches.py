@@ -4,8 +4,6 @@ Each case has a ground truth. A false match is the verdict `same` for two people
 only the spelling differs, at most 2% of cases require review and one person is never reported as two.
 """
 
-from __future__ import annotations
-
 import random
 import sys
 from collections import Counter

@@ -1,7 +1,5 @@
 """Looking up the opposite side and the fields of a kind."""
 
-from __future__ import annotations
-
 import pytest
 
 from medmost.domain.record import Side

@@ -1,7 +1,5 @@
 """The part of a period that is declared maintenance."""
 
-from __future__ import annotations
-
 from datetime import datetime
 
 import pytest

@@ -1,7 +1,5 @@
 """The marks of a result, and the other rules that read a result's or a consent's wording."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 
 import pytest

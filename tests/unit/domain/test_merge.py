@@ -5,8 +5,6 @@ is the baseline a in Gosuslugi and A in EMIAS. `E:=b` is a write of b to EMIAS, 
 a conflict that the ownership rule resolved.
 """
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 from typing import Any
 

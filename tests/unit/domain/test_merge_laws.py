@@ -1,7 +1,5 @@
 """Properties of the merge that hold for any state of the two sides."""
 
-from __future__ import annotations
-
 import copy
 from typing import Any
 

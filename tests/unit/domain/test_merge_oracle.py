@@ -1,7 +1,5 @@
 """Compare the merge with an independent oracle: exhaustively for two fields, by sampling for three."""
 
-from __future__ import annotations
-
 import itertools
 import os
 import random

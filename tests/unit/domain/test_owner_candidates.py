@@ -1,7 +1,5 @@
 """The possible owners of a record, given who held its number and when."""
 
-from __future__ import annotations
-
 import pytest
 
 from medmost.domain import attribution

@@ -1,7 +1,5 @@
 """State transitions of a pair: new versions, write responses, unconfirmed writes and operator decisions."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The estimate that `medmost check` and the sizing script share."""
 
-from __future__ import annotations
-
 import pytest
 
 from medmost.domain.traffic.pass_costs import PassCost, ReportShape, cost_of_reports, cost_of_standalone

@@ -1,7 +1,5 @@
 """Document paths: values of an unexpected type, and the result of removing a value."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

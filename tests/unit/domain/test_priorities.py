@@ -1,7 +1,5 @@
 """The ranks of deliveries, and the rotation of their lanes."""
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 
 import pytest

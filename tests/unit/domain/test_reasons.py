@@ -1,7 +1,5 @@
 """The reasons that follow from a pair's flags, and what they mean to operators and citizens."""
 
-from __future__ import annotations
-
 import pytest
 
 from medmost.domain.reasons import (

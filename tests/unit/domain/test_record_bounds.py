@@ -1,7 +1,5 @@
 """The pure rules for oversized records, the history horizon and pair IDs."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 
 import pytest

@@ -1,7 +1,5 @@
 """What a read of a known record means."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 
 import pytest

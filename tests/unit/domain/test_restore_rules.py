@@ -1,7 +1,5 @@
 """The pure rules for restored systems, reversed statuses, swaps and fields that are left empty."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import msgspec

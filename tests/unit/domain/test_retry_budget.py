@@ -1,7 +1,5 @@
 """Tests for the retry budget and for sharing a rate limit between purposes."""
 
-from __future__ import annotations
-
 from hypothesis import given
 from hypothesis import strategies as st
 

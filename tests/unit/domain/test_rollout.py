@@ -1,7 +1,5 @@
 """Promotion criteria for double entry: when a kind is promoted, blocked or rolled back."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """The failures of a route since its last success."""
 
-from __future__ import annotations
-
 from medmost.domain import routes
 from medmost.domain.routes import Route, RouteName, Streak
 

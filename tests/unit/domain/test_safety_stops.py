@@ -1,7 +1,5 @@
 """Safety stop thresholds: which changes pass and which require an operator's review."""
 
-from __future__ import annotations
-
 import pytest
 
 from medmost.domain import safety_stops

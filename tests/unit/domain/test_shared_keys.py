@@ -1,7 +1,5 @@
 """Different records with one natural key (rule: different-records-share-a-key)."""
 
-from __future__ import annotations
-
 import pytest
 
 from medmost.domain.duplicates import (

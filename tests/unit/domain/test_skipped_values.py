@@ -1,7 +1,5 @@
 """A doctor or clinic that an earlier release took from the wrong participant is recognized."""
 
-from __future__ import annotations
-
 import pytest
 
 from medmost.domain.appointments.skipped_values import earlier_readings, was_misread

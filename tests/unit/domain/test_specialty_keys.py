@@ -1,7 +1,5 @@
 """The text by which the index of schedules knows a specialty."""
 
-from __future__ import annotations
-
 from medmost.domain.specialties import CODINGS, POST, ROLE, Specialty, format_codings, specialty_key
 
 

@@ -1,7 +1,5 @@
 """A note is shown only if it states a defect of the specimen and nothing else."""
 
-from __future__ import annotations
-
 import pytest
 
 from medmost.domain.errors import Fatal

@@ -1,7 +1,5 @@
 """Tests for rollout stages: which stages a kind has, their order and what each stage may write."""
 
-from __future__ import annotations
-
 from collections import Counter
 
 import pytest

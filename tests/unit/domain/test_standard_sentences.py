@@ -1,7 +1,5 @@
 """A laboratory's standard texts are recognized only as whole sentences."""
 
-from __future__ import annotations
-
 import pytest
 
 from medmost.domain.hiv_names import StandardSentences, sentences_of

@@ -1,7 +1,5 @@
 """Normalization of 700 equivalent and non-equivalent text pairs, and of variants derived from them."""
 
-from __future__ import annotations
-
 import json
 import unicodedata
 from collections import Counter

@@ -1,7 +1,5 @@
 """The limits that the throttle derives from a system's responses."""
 
-from __future__ import annotations
-
 import math
 
 from medmost.domain.traffic.throttle import LIMIT_SECONDS, Throttle

@@ -1,7 +1,5 @@
 """Parsing of numbers and dates from user input and spreadsheets, including detection of ambiguous values."""
 
-from __future__ import annotations
-
 from datetime import date
 
 import pytest

@@ -1,7 +1,5 @@
 """Table-driven tests of every outcome of an unconfirmed write (rule: unanswered-until-seen)."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """Undoing a decision restores the previous state of the pair."""
 
-from __future__ import annotations
-
 import copy
 
 import pytest

@@ -1,7 +1,5 @@
 """Which requests still need a delivery, and which of their files belong to the clinic."""
 
-from __future__ import annotations
-
 import pytest
 
 from medmost.domain.merge import merge

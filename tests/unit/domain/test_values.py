@@ -1,7 +1,5 @@
 """Normalization and validation of identifiers. All numbers are synthetic."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

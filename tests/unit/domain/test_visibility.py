@@ -1,7 +1,5 @@
 """What the citizen should see, and the retraction that makes the copy agree with it."""
 
-from __future__ import annotations
-
 import pytest
 from msgspec.structs import replace
 

@@ -1,7 +1,5 @@
 """Every stored wait reason of a delivery has a readable explanation."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

@@ -1,7 +1,5 @@
 """Text is made safe for XML without joining words."""
 
-from __future__ import annotations
-
 from medmost.domain.values.xml_text import xml_safe
 
 

@@ -1,7 +1,5 @@
 """Codes that a spreadsheet has corrupted are rejected, and harmless variants of a file are accepted."""
 
-from __future__ import annotations
-
 import sys
 from datetime import date
 from pathlib import Path

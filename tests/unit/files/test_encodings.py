@@ -1,7 +1,5 @@
 """A text table is read correctly, or is rejected with its encoding as the cause."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Tests that file errors include the owner and a fix, and that the service can use files created by root."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import sqlite3

@@ -1,7 +1,5 @@
 """Input beyond a limit is rejected with the cause, under a memory and time cap."""
 
-from __future__ import annotations
-
 import gzip
 import struct
 import zipfile

@@ -4,8 +4,6 @@ A normal run uses a small sample, and `make malformed` uses a million inputs. Se
 different inputs.
 """
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import io

@@ -1,7 +1,5 @@
 """Tests that temporary directories with patient data are deleted when their process no longer needs them."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

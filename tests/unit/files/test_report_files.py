@@ -1,7 +1,5 @@
 """Tests that workbooks preserve values that a spreadsheet would convert or evaluate as formulas."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from python_calamine import load_workbook

@@ -1,7 +1,5 @@
 """Tests that uploaded tables have the same cells and line numbers in every file format."""
 
-from __future__ import annotations
-
 import io
 from datetime import date, datetime
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Tests that pages and errors exist in Russian and English, and that templates use only catalog text."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Tests for errors, kinds, sides, safety stop texts, and edge cases of the circuit breaker and values."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import msgspec

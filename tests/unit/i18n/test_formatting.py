@@ -1,7 +1,5 @@
 """Tests for the display of codes, dates and differences between values."""
 
-from __future__ import annotations
-
 import pytest
 
 from medmost.i18n.formatting import at, compared, compared_whole, format_value, translate_value_class

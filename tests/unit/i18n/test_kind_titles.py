@@ -1,7 +1,5 @@
 """Tests that a custom kind is displayed with the title from its own file."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 
 from medmost.features.daily_work.notifications.state import Event

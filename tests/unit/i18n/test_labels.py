@@ -1,7 +1,5 @@
 """Tests of labels and of the gettext functions in templates."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

@@ -1,7 +1,5 @@
 """A source checkout works before its catalogs have been compiled."""
 
-from __future__ import annotations
-
 import pytest
 
 from medmost.translation import Domain, Message

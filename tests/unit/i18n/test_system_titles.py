@@ -1,7 +1,5 @@
 """Tests that user-facing text uses the title of the system that is configured for each side."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Tests for translated messages, and for the tools that compile and check the catalogs."""
 
-from __future__ import annotations
-
 import ast
 import os
 from gettext import GNUTranslations

@@ -1,7 +1,5 @@
 """An overlay changes a format in one line, and its own examples and real records are still checked."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

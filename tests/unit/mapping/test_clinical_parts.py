@@ -1,7 +1,5 @@
 """A member of a clinical part is mapped, explicitly ignored, or holds its record."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

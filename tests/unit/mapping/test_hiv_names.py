@@ -1,7 +1,5 @@
 """HIV tests are always withheld: by their codes, their names and the sentences that mention them."""
 
-from __future__ import annotations
-
 import pytest
 
 from medmost.config import load_config

@@ -1,7 +1,5 @@
 """Tests for the rules of a kind: write-backs after a rejection, value equality and field titles."""
 
-from __future__ import annotations
-
 import msgspec
 import pytest
 

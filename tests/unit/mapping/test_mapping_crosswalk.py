@@ -1,7 +1,5 @@
 """Tests for crosswalks: editable code tables that a field uses instead of inline codes."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Tests that each format round-trips and maps equivalent spellings to one canonical value."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """Tests for the append-only history of a request, whose last row EMIAS repeats in top-level fields."""
 
-from __future__ import annotations
-
 import copy
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Tests that both systems' documents of each kind are equivalent and are written back unchanged."""
 
-from __future__ import annotations
-
 import copy
 from typing import Any
 

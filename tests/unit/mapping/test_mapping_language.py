@@ -1,7 +1,5 @@
 """Tests that a mapping error reports the file, line, field, problem and allowed values."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Property tests for every field: writes read back, rewriting changes nothing, and reads never raise."""
 
-from __future__ import annotations
-
 import copy
 import json
 from datetime import date, datetime

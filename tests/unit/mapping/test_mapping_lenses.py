@@ -4,8 +4,6 @@ GetPut: writing back a value that was read changes nothing, however it is spelle
 reads back. The compiled reader must also agree with the field's format on every value.
 """
 
-from __future__ import annotations
-
 import os
 from random import Random
 from typing import Any

@@ -1,7 +1,5 @@
 """Tests that caching repeated strings in formats does not change the results."""
 
-from __future__ import annotations
-
 import itertools
 from typing import Any
 

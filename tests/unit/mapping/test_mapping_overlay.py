@@ -1,7 +1,5 @@
 """Tests for a deployment's mapping files: overlays, replacements and custom kinds."""
 
-from __future__ import annotations
-
 import json
 import re
 import shutil

@@ -7,8 +7,6 @@ Each file in ``planted_mappings/`` is an overlay with one mistake. Its comments 
 - ``# standalone`` merges the overlay with the built-in file and loads the result as its replacement.
 """
 
-from __future__ import annotations
-
 import re
 from io import StringIO
 from pathlib import Path

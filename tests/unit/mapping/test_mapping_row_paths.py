@@ -3,8 +3,6 @@
 A missing row is created, and a row that becomes empty is removed.
 """
 
-from __future__ import annotations
-
 import copy
 from pathlib import Path
 from typing import Any

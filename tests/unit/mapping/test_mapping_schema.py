@@ -1,7 +1,5 @@
 """Tests that the published schema and the reference page match the mapping loader."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Tests that the shipped kinds define every field's paths, FHIR element and personal data class."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

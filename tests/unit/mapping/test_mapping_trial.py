@@ -1,7 +1,5 @@
 """Tests for `medmost mapping try`, which round-trips a record and reports all of its problems."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import orjson

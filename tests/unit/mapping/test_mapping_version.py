@@ -1,7 +1,5 @@
 """Tests for which mapping changes require approval."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

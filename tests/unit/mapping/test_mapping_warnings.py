@@ -1,7 +1,5 @@
 """Tests that a suspect identifier causes a warning but is never rejected."""
 
-from __future__ import annotations
-
 import pytest
 
 from medmost.domain.record import Side

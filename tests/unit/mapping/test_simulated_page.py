@@ -1,7 +1,5 @@
 """The simulated citizen's page has a place for each field that medmost sends."""
 
-from __future__ import annotations
-
 import pytest
 import yaml
 

@@ -1,7 +1,5 @@
 """A visit or slot outside Moscow's time zone is held until the system file confirms the clinic's zone."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any

@@ -1,7 +1,5 @@
 """Visit overlays that were written for an earlier release keep working."""
 
-from __future__ import annotations
-
 import pytest
 
 from medmost.domain.errors import Fatal

@@ -1,7 +1,5 @@
 """Tests that each request is declared once, has one handler and declares the handler's result type."""
 
-from __future__ import annotations
-
 import re
 from typing import Any, get_type_hints
 

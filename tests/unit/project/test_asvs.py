@@ -1,7 +1,5 @@
 """Tests that docs/asvs.yaml covers OWASP ASVS 5.0.0 levels 1 and 2, and that its evidence exists."""
 
-from __future__ import annotations
-
 import ast
 import re
 import tomllib

@@ -1,7 +1,5 @@
 """Smoke tests that run each benchmark at a tiny size. They check the output, never the speed."""
 
-from __future__ import annotations
-
 import os
 import re
 import secrets

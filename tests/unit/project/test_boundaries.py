@@ -1,7 +1,5 @@
 """The boundaries between modules that the import contracts cannot express."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from graphlib import TopologicalSorter

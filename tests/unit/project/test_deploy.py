@@ -1,7 +1,5 @@
 """Checks of the files in `deploy/`. `tests/e2e/production` runs nginx and PostgreSQL with them."""
 
-from __future__ import annotations
-
 import re
 import shutil
 import subprocess

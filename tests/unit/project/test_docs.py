@@ -3,8 +3,6 @@
 They cover commands, settings, error codes, faults, links, and the structure of both languages.
 """
 
-from __future__ import annotations
-
 import re
 import shlex
 import subprocess

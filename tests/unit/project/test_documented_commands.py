@@ -1,7 +1,5 @@
 """Tests that every documented command line is accepted, including its options and arguments."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

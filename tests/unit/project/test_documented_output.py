@@ -1,7 +1,5 @@
 """The comparison of the manual's examples with real output. `e2e/cli/test_guides.py` runs the commands."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

@@ -1,7 +1,5 @@
 """Tests that the personal data check, which ends every flow and fault run, detects planted leaks."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import sqlite3

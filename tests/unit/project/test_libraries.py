@@ -1,7 +1,5 @@
 """Tests that vulnerable or outdated dependencies are updated within the documented deadlines."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 from datetime import UTC, date, datetime, timedelta

@@ -4,8 +4,6 @@ The package is built from the source distribution and installed into an empty en
 allowed versions of its dependencies.
 """
 
-from __future__ import annotations
-
 import ast
 import sys
 import tarfile

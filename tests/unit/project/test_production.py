@@ -1,7 +1,5 @@
 """Tests that the production package contains medmost without any demo or test code."""
 
-from __future__ import annotations
-
 import ast
 import sys
 import zipfile

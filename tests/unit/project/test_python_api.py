@@ -1,7 +1,5 @@
 """The Python API page lists names that exist, and every method of the `System` protocol."""
 
-from __future__ import annotations
-
 import re
 from pkgutil import resolve_name
 

@@ -1,7 +1,5 @@
 """Tests that `make release` builds all release artifacts reproducibly."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 import re

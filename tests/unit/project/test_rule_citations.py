@@ -1,7 +1,5 @@
 """Every cited rule exists in docs/dev/rules.md, every rule is cited, and no internal document is cited."""
 
-from __future__ import annotations
-
 import ast
 import io
 import re

@@ -1,7 +1,5 @@
 """Static checks that medmost's source code avoids unsafe constructs."""
 
-from __future__ import annotations
-
 import ast
 import re
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """`make same-behavior` passes a refactoring, and reports each sort of planted change."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

@@ -1,7 +1,5 @@
 """The rules of `make scale`, and the completeness of its table of operations."""
 
-from __future__ import annotations
-
 import msgspec
 import pytest
 from benchmarks.scale import limits, operations, verdict

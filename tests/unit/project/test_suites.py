@@ -1,7 +1,5 @@
 """The `ci_variants` marker divides a test's parameter sets between CI and `make test-release`."""
 
-from __future__ import annotations
-
 import pytest
 
 from support.suites import mark_release_variants

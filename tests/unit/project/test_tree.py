@@ -1,7 +1,5 @@
 """The tests have the same directory tree as the source, and each area describes its features."""
 
-from __future__ import annotations
-
 import ast
 import re
 from pathlib import Path

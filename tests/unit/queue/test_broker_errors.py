@@ -1,7 +1,5 @@
 """Broker errors name their cause."""
 
-from __future__ import annotations
-
 import asyncio
 import socket
 import struct

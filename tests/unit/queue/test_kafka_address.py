@@ -1,7 +1,5 @@
 """Tests for default ports in a Kafka `queue.url` and for the handling of unreachable brokers."""
 
-from __future__ import annotations
-
 import pytest
 from aiokafka.errors import KafkaConnectionError
 

@@ -1,7 +1,5 @@
 """Tests for the wake-up signal that loops wait for between iterations."""
 
-from __future__ import annotations
-
 import asyncio
 
 from medmost.queue.embedded import Wakeup

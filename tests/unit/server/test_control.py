@@ -1,7 +1,5 @@
 """Tests for commands that are in progress when the server shuts down."""
 
-from __future__ import annotations
-
 import asyncio
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """The disk check covers every volume that medmost depends on."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any

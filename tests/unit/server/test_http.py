@@ -1,7 +1,5 @@
 """The console's listening socket."""
 
-from __future__ import annotations
-
 import asyncio
 import socket
 

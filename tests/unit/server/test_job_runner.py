@@ -1,7 +1,5 @@
 """The rules that every background job shares."""
 
-from __future__ import annotations
-
 import asyncio
 from functools import partial
 from types import SimpleNamespace

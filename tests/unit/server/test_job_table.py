@@ -1,7 +1,5 @@
 """The pauses that the service gives its background jobs."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

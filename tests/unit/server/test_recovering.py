@@ -1,7 +1,5 @@
 """Which database failures a server process waits out. `tests/e2e/production` causes the real ones."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager

@@ -1,7 +1,5 @@
 """A stop signal ends the process in time, even if a job or a thread is blocked."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 

@@ -1,7 +1,5 @@
 """Group commit: concurrent units of work share a transaction, but not each other's failures."""
 
-from __future__ import annotations
-
 import asyncio
 from functools import partial
 

@@ -3,8 +3,6 @@
 The tests count SQLite virtual machine steps, which depend on the rows examined and not on system load.
 """
 
-from __future__ import annotations
-
 import sqlite3
 from collections.abc import Awaitable, Callable
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The retention dry run reports exactly the rows that housekeeping deletes."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

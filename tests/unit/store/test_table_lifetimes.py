@@ -4,8 +4,6 @@ One patient's marked values pass through a FHIR server and each channel. The tab
 get a row that refers to the patient, so that the erasure and the retention must reach every table.
 """
 
-from __future__ import annotations
-
 from contextlib import asynccontextmanager
 from datetime import UTC, datetime, timedelta
 

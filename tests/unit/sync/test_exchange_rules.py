@@ -4,8 +4,6 @@ Workers are stepped manually. `start_delivery` starts a request, `step` advances
 or after the call takes effect), and `settle` commits the results.
 """
 
-from __future__ import annotations
-
 import sqlite3
 from collections.abc import Callable, Iterator
 from functools import partial

@@ -1,7 +1,5 @@
 """Records are delivered with their gaps, or withheld, as their mapping declares."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

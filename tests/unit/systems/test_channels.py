@@ -1,7 +1,5 @@
 """Tests for per-kind channels to Gosuslugi, which cannot change until the old records are purged."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

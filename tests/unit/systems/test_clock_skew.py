@@ -3,8 +3,6 @@
 The correction determines which change wins for the owner `latest`, and which trial an entry belongs to.
 """
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 
 import pytest

@@ -1,7 +1,5 @@
 """An installation's own files are read whatever the case of their extension."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from medmost.config.defaults import CONSENT_TEMPLATE

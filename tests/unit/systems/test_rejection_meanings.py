@@ -1,7 +1,5 @@
 """Tests that the engine acts on error meanings defined in system files, never on a system's codes."""
 
-from __future__ import annotations
-
 import ast
 import re
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Tests that a 409 for an idempotency key that is still being processed is retried."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """In a terminal, a command prints an operation's warning and binds the request to the confirmed effect."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import msgspec

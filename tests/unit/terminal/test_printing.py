@@ -1,7 +1,5 @@
 """Tests that commands print text verbatim, even if a name, address or message looks like markup."""
 
-from __future__ import annotations
-
 import pytest
 
 from medmost.domain.errors import Fatal

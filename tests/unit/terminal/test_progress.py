@@ -1,7 +1,5 @@
 """Tests for progress on stderr: bars in a terminal, periodic lines otherwise."""
 
-from __future__ import annotations
-
 import io
 import re
 import sqlite3

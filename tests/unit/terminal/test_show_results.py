@@ -1,7 +1,5 @@
 """Tests that commands print tables and messages to a terminal, and JSON to a pipe."""
 
-from __future__ import annotations
-
 import sys
 from typing import Any
 

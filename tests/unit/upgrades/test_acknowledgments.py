@@ -1,7 +1,5 @@
 """An acknowledgment that 0.11.0 stored, but did not apply before it stopped, survives the upgrade."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 

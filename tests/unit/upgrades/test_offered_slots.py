@@ -1,7 +1,5 @@
 """The upgrade closes the slots that an earlier release has offered although citizens must not book them."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from unittest.mock import patch
 

@@ -1,7 +1,5 @@
 """The upgrade steps run in order and once, and resume after a kill."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import suppress
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Tests for the console's helpers: value comparison, CSV export, redirects, labels and permissions."""
 
-from __future__ import annotations
-
 import csv
 import io
 import re

@@ -1,7 +1,5 @@
 """`X-Forwarded-For` is believed only as far as trusted proxies wrote it."""
 
-from __future__ import annotations
-
 from types import SimpleNamespace
 from typing import Any
 

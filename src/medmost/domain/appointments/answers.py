@@ -9,8 +9,6 @@ sentences are therefore not in the translation catalog. Copies on the portal con
 remove one. End a booking only with a sentence that the previous release also has, because of a rollback.
 """
 
-from __future__ import annotations
-
 import re
 from datetime import datetime
 from functools import cache

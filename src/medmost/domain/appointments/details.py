@@ -3,8 +3,6 @@
 The visit may have been entered on a namesake's card, and the clinic has no record left to correct.
 """
 
-from __future__ import annotations
-
 from medmost.domain.appointments.answers import is_own_ending
 from medmost.domain.kinds import Kind
 from medmost.domain.merge import AutoResolution, MergeResult, PlannedWrite, changed, replace_copy

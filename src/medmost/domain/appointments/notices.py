@@ -4,8 +4,6 @@ The clinic still expects the patient, but at a time that may not be shown. The b
 rejected record takes its place. The functions are pure.
 """
 
-from __future__ import annotations
-
 from medmost.domain.appointments import answers
 from medmost.domain.appointments.plans import DOUBTS, blocked_reason, rejection_values
 from medmost.domain.appointments.table import Action, Flow

@@ -4,8 +4,6 @@
 ordinary merge decides the other fields, such as the comment. `answer_blocked` handles a blocked pair.
 """
 
-from __future__ import annotations
-
 from enum import Enum, auto
 
 from msgspec.structs import replace

@@ -4,8 +4,6 @@ A canceled copy beside a booked visit looks the same after a new cancellation an
 the visit. `Pair.is_settled` tells them apart.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from msgspec.structs import replace

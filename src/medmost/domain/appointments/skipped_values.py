@@ -4,8 +4,6 @@ Correcting such a value is not a change by the clinic (rule: marks-are-not-chang
 No upgrade step can correct it, because that needs the clinic's record.
 """
 
-from __future__ import annotations
-
 from itertools import product
 from typing import Final
 

@@ -4,8 +4,6 @@
 its arguments from a pair and turns its result into writes. docs/dev/rules.md shows the table.
 """
 
-from __future__ import annotations
-
 from collections.abc import Hashable
 from enum import Enum, StrEnum, auto
 from typing import Final, NamedTuple

@@ -3,8 +3,6 @@
 The agreed value is the pair's baseline. If a record's values are not stored, its summary stands in for them.
 """
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from medmost.domain.appointments.answers import is_own_ending

@@ -5,8 +5,6 @@ have written to the other system with the record that a user entered there. The 
 and an operator performs it. All functions are pure.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterable
 from enum import StrEnum

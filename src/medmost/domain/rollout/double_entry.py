@@ -3,8 +3,6 @@
 All functions are pure. Values are canonical, so two formats of the same phone number compare equal.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from typing import Any
 

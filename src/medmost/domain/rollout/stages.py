@@ -1,7 +1,5 @@
 """Rollout stages. Writes are enabled for each kind in steps, for a growing percentage of patients."""
 
-from __future__ import annotations
-
 import zlib
 from enum import StrEnum
 

@@ -3,8 +3,6 @@
 Patients outside a rollout percentage follow the rule of their kind's trial.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from medmost.domain.corrections import FINAL

@@ -3,8 +3,6 @@
 A kind or patient with slow responses occupies at most one fifth of the slots.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Collection, Hashable, Iterable, Mapping
 

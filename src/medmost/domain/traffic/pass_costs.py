@@ -1,7 +1,5 @@
 """The cost of reading a list. `medmost check` and `deploy/sizing.py` share it, so it imports no package."""
 
-from __future__ import annotations
-
 import math
 from typing import Final, NamedTuple
 

@@ -4,8 +4,6 @@ Each delivery stores a *rank*, and a lower rank is sent first. The due deliverie
 form a *lane*. A claim takes deliveries from one lane, and `Rotation` selects that lane.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from enum import IntEnum
 from typing import Final, NamedTuple

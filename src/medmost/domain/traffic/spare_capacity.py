@@ -1,7 +1,5 @@
 """The budget of quick reads, which use only the requests that other work leaves (rule: quick-reads-yield)."""
 
-from __future__ import annotations
-
 import math
 from typing import Final
 

@@ -8,8 +8,6 @@ Successes and time raise both limits until they are gone.
 A limit that accepts no request is closed. It gets one request at a time, because it may count rejections too.
 """
 
-from __future__ import annotations
-
 import math
 from collections import deque
 from dataclasses import dataclass

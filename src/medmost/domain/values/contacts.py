@@ -1,7 +1,5 @@
 """Parse and validate email addresses, Telegram chats and phone numbers entered by users."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Mapping
 from typing import Final, Literal

@@ -8,8 +8,6 @@ Examples::
     2026-12-18 22:00-06:00   (a single announced window)
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from datetime import date, datetime, timedelta

@@ -1,7 +1,5 @@
 """Helpers for Moscow time, the time zone of both systems and their users."""
 
-from __future__ import annotations
-
 from datetime import date, datetime, timedelta
 from typing import Final, TypedDict
 from zoneinfo import ZoneInfo

@@ -7,8 +7,6 @@ The ENP (unified policy number) checks follow FFOMS order 79 of 2011-04-07 and I
 SNILS check follows the rules of the Pension Fund (PFR).
 """
 
-from __future__ import annotations
-
 import re
 import unicodedata
 from collections.abc import Collection

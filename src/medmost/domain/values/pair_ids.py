@@ -1,7 +1,5 @@
 """The display format of pair IDs, whose prefix distinguishes them from 16-digit policy numbers."""
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Lenient parsers for numbers and dates that were typed by users or reformatted by spreadsheets."""
 
-from __future__ import annotations
-
 import re
 import unicodedata
 from datetime import date, timedelta

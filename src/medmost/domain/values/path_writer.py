@@ -5,8 +5,6 @@ is created with its selector and constants. A row is removed when it contains no
 that become empty are removed too, because FHIR allows neither.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from types import MappingProxyType
 from typing import Any, Final

@@ -4,8 +4,6 @@ Examples are ``insurer.code``, ``identifier[system=urn:oms].value`` and ``given[
 writing.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The rule for characters that XML forbids, shared by all XML that medmost writes."""
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

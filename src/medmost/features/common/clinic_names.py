@@ -1,7 +1,5 @@
 """Look up the names of clinics in the directory of organizations."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Final
 

@@ -1,7 +1,5 @@
 """The texts about disconnected clinics that the overview, the shift report and the Clinics page share."""
 
-from __future__ import annotations
-
 from medmost.i18n.formatting import describe_count, format_number
 from medmost.i18n.labels import Label
 from medmost.i18n.names import Lang

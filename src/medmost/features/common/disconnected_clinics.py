@@ -3,8 +3,6 @@
 Every open overview repeats this, so a large count is reused for a while. The connections are always current.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Iterable, Mapping
 from typing import TYPE_CHECKING, Final, NamedTuple

@@ -1,7 +1,5 @@
 """Find the placeholders of a search that can never have a value, so that their filters are omitted."""
 
-from __future__ import annotations
-
 from medmost.domain.record import Side
 from medmost.mapping.compiler import KindMapping
 from medmost.systems.adapter.definition.language import SystemFile

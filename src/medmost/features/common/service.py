@@ -1,7 +1,5 @@
 """Helpers for services: argument validation, journal entries, record keys and localized titles."""
 
-from __future__ import annotations
-
 from typing import Any, Final
 
 from medmost.app import App

@@ -4,8 +4,6 @@ A list identifies a record by patient and subject if the user may see field valu
 otherwise.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import Any
 

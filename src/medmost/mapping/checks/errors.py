@@ -1,7 +1,5 @@
 """Validation errors that include the file, line, field, allowed values and a spelling suggestion."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from functools import cache
 from pathlib import Path

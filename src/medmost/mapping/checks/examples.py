@@ -4,8 +4,6 @@ The file is rejected if a rule cannot read its examples or write them back. This
 nesting, swapped fields and a swapped day and month before any real record is read.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 from typing import Any

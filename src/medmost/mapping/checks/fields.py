@@ -1,7 +1,5 @@
 """Validation of each field's format, dictionary, owner and list rows."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 

@@ -1,7 +1,5 @@
 """Detection of invisible typos: mixed alphabets, unusual spaces and decomposed characters."""
 
-from __future__ import annotations
-
 import re
 import unicodedata
 from collections.abc import Iterator

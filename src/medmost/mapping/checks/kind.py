@@ -1,7 +1,5 @@
 """Validation of the kind-level settings: key, patient, states, parents and rejection handling."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from medmost.domain.errors import Fatal

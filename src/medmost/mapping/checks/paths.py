@@ -1,7 +1,5 @@
 """Validation of document paths. They must be unique, must not overlap and must not refer to metadata."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from medmost.domain.errors import Fatal

@@ -4,8 +4,6 @@ Each problem is a Fatal ``MM-MAP-…`` error with the file, line and field, so t
 invalid mapping. All errors of a stage are reported together. A stage runs only if the previous one passed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 
 from medmost.domain.errors import Fatal

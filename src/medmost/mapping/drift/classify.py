@@ -4,8 +4,6 @@ The functions do no I/O. A field is *expected* if most of the records learned so
 field is considered renamed if a previously unseen path contains a value that is valid in the field's format.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from difflib import SequenceMatcher
 from typing import Any, Literal

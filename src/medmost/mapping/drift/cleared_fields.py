@@ -4,8 +4,6 @@ A single record is not evidence. The test compares how often updates removed the
 how often they did so before. It does no I/O.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterable
 

@@ -4,8 +4,6 @@ Each record is compared with its previous version, so the result does not depend
 the field. The functions do no I/O.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 from difflib import SequenceMatcher
 from typing import Any, NamedTuple

@@ -4,8 +4,6 @@ The keys of every record are compared with the known signatures, which takes one
 in one record out of sixteen and in records that fail validation.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Hashable, Sequence
 

@@ -4,8 +4,6 @@ The driver calls a dumper for every value, which would take about a sixth of the
 of records.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Callable, Iterable, Sequence
 from functools import lru_cache

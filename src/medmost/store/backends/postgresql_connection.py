@@ -1,7 +1,5 @@
 """A PostgreSQL connection that reconnects automatically, and translation of server errors."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import selectors

@@ -4,8 +4,6 @@
 accepts an entry whose month has no partition yet, so a write never depends on this maintenance.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

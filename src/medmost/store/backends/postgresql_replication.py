@@ -1,7 +1,5 @@
 """Queries about a PostgreSQL server's identity and its standbys."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 import psycopg

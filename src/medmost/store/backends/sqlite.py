@@ -4,8 +4,6 @@ There is exactly one writer because SQLite 3.40 has a WAL bug with multiple writ
 function that takes a cursor-like transaction. The caller awaits it without blocking the event loop.
 """
 
-from __future__ import annotations
-
 import asyncio
 import sqlite3
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Backups of an SQLite state database, made with SQLite's online backup API."""
 
-from __future__ import annotations
-
 import os
 import sqlite3
 import tempfile

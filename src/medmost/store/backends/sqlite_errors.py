@@ -1,7 +1,5 @@
 """Translate SQLite file and disk failures to medmost errors. Programming errors are not translated."""
 
-from __future__ import annotations
-
 import sqlite3
 from pathlib import Path
 

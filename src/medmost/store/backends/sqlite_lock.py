@@ -1,7 +1,5 @@
 """The lock file that restricts an SQLite state database to one writing process."""
 
-from __future__ import annotations
-
 import asyncio
 import fcntl
 import os

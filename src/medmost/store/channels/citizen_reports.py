@@ -1,7 +1,5 @@
 """Storage for citizens' reports about their records. The texts are encrypted with the patient's key."""
 
-from __future__ import annotations
-
 from enum import StrEnum
 from typing import Any, Final
 

@@ -1,7 +1,5 @@
 """Database access for signed documents. Like records, they are encrypted with the patient's key."""
 
-from __future__ import annotations
-
 import zlib
 from collections import Counter
 from collections.abc import Iterable, Sequence

@@ -4,8 +4,6 @@ A block is an erasure marker of the record's ID together with its reporter, so i
 record's real owner. The recovery log repeats all markers after a restore.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 
 from medmost.crypto.cipher import Cipher

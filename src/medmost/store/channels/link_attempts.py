@@ -3,8 +3,6 @@
 An attempt takes one of the account's numbered slots, so the primary key enforces the limit without a lock.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from medmost.crypto.cipher import Cipher

@@ -3,8 +3,6 @@
 Only a timestamp, a finding code and keyed digests are stored from a response.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 from typing import Final
 

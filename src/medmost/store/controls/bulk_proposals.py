@@ -1,7 +1,5 @@
 """Bulk actions, which one user proposes and a second user reviews and executes."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 from typing import Any, Final
 

@@ -4,8 +4,6 @@ The counters are updated in the same transaction as the comparison. A caller tha
 pass its previous state, so that its previous contribution can be subtracted.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from datetime import datetime
 from typing import Any, Final

@@ -4,8 +4,6 @@ A city has hundreds of millions of them, so a change stores only the position of
 advances the scans by a bounded number of rows (see `sync.rereads.connections`).
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 from typing import Final
 

@@ -3,8 +3,6 @@
 No field values are stored, except for unknown codes in fields that are mapped through a dictionary.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 import msgspec

@@ -5,8 +5,6 @@ if the operator approved a deletion. The exemption is deleted with the delivery,
 record is blocked again.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from typing import Final, Literal, NamedTuple
 

@@ -3,8 +3,6 @@
 Each clinic is a setting of its own, so workers can add clinics without a lock.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable
 from typing import Final, NamedTuple

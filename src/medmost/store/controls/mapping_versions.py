@@ -1,7 +1,5 @@
 """Mapping versions of each kind: the approved version, the version awaiting approval, and previous ones."""
 
-from __future__ import annotations
-
 from typing import Final, Literal
 
 import msgspec

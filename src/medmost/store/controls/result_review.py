@@ -4,8 +4,6 @@ Migration 0063 starts the review, and `upgrades.result_review` runs it. A scan o
 table `result_reread`, so that it never waits for the clinic's system.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 from typing import Final
 

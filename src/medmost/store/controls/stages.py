@@ -1,7 +1,5 @@
 """The rollout stage of each kind, and whether it is paused or blocked by a safety stop."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """The effects of other work on the waits, owners and notes of tasks (`features.daily_work.tasks.store`)."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Encrypted notes on tasks. A note may name any patient of its task, so erasing any of them deletes it."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
 

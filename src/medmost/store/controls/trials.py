@@ -1,7 +1,5 @@
 """Trials of kinds (double entry, shadow mode and rollout), and stage changes that await approval."""
 
-from __future__ import annotations
-
 import msgspec
 
 from medmost.domain.record import Side

@@ -1,7 +1,5 @@
 """The stored positions of the upgrade steps, which `status` counts without importing the steps."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from medmost.store.transaction import Transaction

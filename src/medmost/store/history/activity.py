@@ -4,8 +4,6 @@ A minute without errors and without a backlog has no row, so an idle deployment 
 several processes are added up, and the largest backlog that any process sampled is kept.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 

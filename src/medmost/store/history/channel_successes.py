@@ -1,7 +1,5 @@
 """The time of the last successful exchange with each federal service, which all processes share."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from medmost.store import settings

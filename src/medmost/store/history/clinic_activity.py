@@ -4,8 +4,6 @@ The table is a ring buffer with one row per clinic, writer and weekday, so it ne
 restarts every week, but its times stay.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable
 from datetime import datetime

@@ -1,7 +1,5 @@
 """Counters of received, sent and rejected records by system and kind (the `books` table)."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from zlib import crc32
 

@@ -1,7 +1,5 @@
 """The queue of events from which notifications are created."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from medmost.store.history import incidents

@@ -1,7 +1,5 @@
 """Incident history for the shift report. It contains no patient data."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from math import inf
 

@@ -5,8 +5,6 @@ field values. The hash of each entry covers the hash of the previous entry. Sign
 heads make it possible to detect that a chain was truncated.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Collection, Iterable, Sequence

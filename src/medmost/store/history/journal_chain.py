@@ -3,8 +3,6 @@
 The same check is used for the state database and for a journal exported to a third party.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Iterable, Mapping
 from datetime import UTC, datetime

@@ -1,7 +1,5 @@
 """The changes that polls have found in a system since its last webhook, which all processes share."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from typing import Final
 

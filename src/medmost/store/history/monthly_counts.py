@@ -4,8 +4,6 @@ A count is committed together with its event. Each writer has its own rows, so w
 other (see `counters.shard_of`).
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from datetime import datetime
 from enum import StrEnum

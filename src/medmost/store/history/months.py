@@ -1,7 +1,5 @@
 """Calendar months in UTC, by which the journal is partitioned and archived."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 from typing import NamedTuple
 

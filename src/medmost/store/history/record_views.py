@@ -4,8 +4,6 @@ An entry lists the pair IDs of the records in `viewed`, and those of their polic
 policy outlives pruned records. The entries are not part of a record's history of changes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, Final
 

@@ -1,7 +1,5 @@
 """The lists that the running service has found stale, for the status and notifications of every process."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final
 

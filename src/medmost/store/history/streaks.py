@@ -1,7 +1,5 @@
 """The failures of each route since its last success, which all processes share (see `domain.routes`)."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 from typing import Final

@@ -4,8 +4,6 @@ No record data is stored. Each process adds its own counts, so the totals are co
 processes.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections import Counter
 from collections.abc import Mapping

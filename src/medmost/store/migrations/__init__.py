@@ -1,7 +1,5 @@
 """Database migrations. A file in `versions` is never changed after it is released."""
 
-from __future__ import annotations
-
 import re
 
 from alembic import op

@@ -1,7 +1,5 @@
 """The Alembic environment. The caller passes an open connection, so there is no ini file."""
 
-from __future__ import annotations
-
 from alembic import context
 
 from medmost.store.schema.tables import metadata

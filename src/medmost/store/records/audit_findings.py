@@ -5,8 +5,6 @@ them. It is *current* until the engine receives or writes another version, which
 checked again. The engine therefore never writes to this table. An audit lists at most 10,000 findings.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from typing import Final, NamedTuple
 

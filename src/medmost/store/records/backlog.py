@@ -4,8 +4,6 @@ A record that its system no longer returns stays unread forever. Each system the
 last link whose records have all been requested without an error.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from medmost.domain.record import BOTH, Side

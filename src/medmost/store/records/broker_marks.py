@@ -5,8 +5,6 @@ that column, so it is published again the next time it becomes due. Rows are sel
 greater than the last one", because a transaction that started earlier may commit later.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from itertools import product
 

@@ -1,7 +1,5 @@
 """The index of pairs by cause (see `sync.pairs.causes`)."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final, NamedTuple
 

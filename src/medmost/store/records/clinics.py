@@ -3,8 +3,6 @@
 An OID is not personal data, so it is stored unencrypted.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
 

@@ -8,8 +8,6 @@ remain readable after a mapping has changed.
 The layout is ``marker|dictionary ID|raw DEFLATE stream``. Any other body is plain MessagePack.
 """
 
-from __future__ import annotations
-
 import zlib
 from collections.abc import Iterable
 from hashlib import sha256

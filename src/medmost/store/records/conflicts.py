@@ -1,7 +1,5 @@
 """Storage for conflicts: open ones that need manual review, and closed ones retained as history."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from typing import Any, Final
 

@@ -1,7 +1,5 @@
 """The record IDs of pairs that pruning or an erasure has deleted, so that the records can be paired again."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 

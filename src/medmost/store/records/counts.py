@@ -5,8 +5,6 @@ a trigger costs almost as much as inserting a row. For deliveries, see
 `store.records.deliveries.pending`.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Sequence
 from typing import Literal

@@ -3,8 +3,6 @@
 A delivery has no payload, and there is at most one per pair and side.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from typing import Any
 

@@ -7,8 +7,6 @@ A mark is a keyed digest of a patient, or of a patient and a paper. It can be co
 the policy number is presented again, so it can outlive an erasure.
 """
 
-from __future__ import annotations
-
 import hmac
 from collections.abc import Iterable, Sequence
 from datetime import UTC, datetime

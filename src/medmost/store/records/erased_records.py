@@ -5,8 +5,6 @@ list again. Each ID is encrypted with a key that is derived from the patient's b
 that index is stored only with an upcoming appointment. Otherwise, the key needs the policy number.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """An index of the gaps in records. The gaps themselves are stored in the pairs' encrypted bodies."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from medmost.domain.record import UNKNOWN_PARENT, Pair

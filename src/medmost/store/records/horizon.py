@@ -4,8 +4,6 @@ Pruning deletes only local rows. For a pair that had a record in both systems, t
 `counterparts`, so that a later change still reaches the copy.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Final
 

@@ -1,7 +1,5 @@
 """IDs of received webhooks, used for deduplication."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from medmost.store.transaction import Transaction, query_in

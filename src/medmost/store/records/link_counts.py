@@ -4,8 +4,6 @@ Every change of a link holds the exclusive lock, so the one row adds no waiting.
 covers only the links up to a position, until `count_next_batch` has reached the last one.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from typing import Final, Literal

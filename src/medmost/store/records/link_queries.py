@@ -1,7 +1,5 @@
 """Queries that read only the unencrypted columns of links."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final
 

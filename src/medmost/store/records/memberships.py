@@ -1,7 +1,5 @@
 """The reports and panels that have included each FHIR Observation (see `systems.fhir.membership`)."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 
 import orjson

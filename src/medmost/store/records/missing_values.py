@@ -1,7 +1,5 @@
 """The values that known records have lost, and what decides about each (rule: missing-is-suspected)."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final, NamedTuple
 

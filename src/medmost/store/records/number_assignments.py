@@ -3,8 +3,6 @@
 Most policies never change their number or holder, and have no rows.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from typing import Any
 

@@ -3,8 +3,6 @@
 `sync.identity.first_assignments` converts them when a number is next used.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from medmost.store.transaction import Transaction, query_in

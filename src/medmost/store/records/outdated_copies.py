@@ -4,8 +4,6 @@ Each part of that rule has an index: `pair_cause.outdated`, `delivery.replaces_c
 The copies that an audit has found to be wrong are counted too.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any, Final
 

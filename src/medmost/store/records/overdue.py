@@ -1,7 +1,5 @@
 """The age of the oldest delivery that should have been sent already."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 from typing import Final
 

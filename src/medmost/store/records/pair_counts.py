@@ -4,8 +4,6 @@ An exact count reads one page per transaction, so it neither exceeds the stateme
 connection. Use it before work that reads the same records anyway.
 """
 
-from __future__ import annotations
-
 from functools import partial
 from typing import Final
 

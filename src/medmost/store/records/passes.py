@@ -1,7 +1,5 @@
 """The progress of the verification passes over each group of a kind's records."""
 
-from __future__ import annotations
-
 import msgspec
 
 from medmost.domain.rereads import Group

@@ -1,7 +1,5 @@
 """The queue of single records that must be read from their system, with or without the patient's consent."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 
 from medmost.store.transaction import Transaction, query_in

@@ -1,7 +1,5 @@
 """The pairs that must be planned or read again at a certain time, even if neither record changes."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final
 

@@ -1,7 +1,5 @@
 """The organizations to which any patient's record has referred (see `sync.pairs.directory`)."""
 
-from __future__ import annotations
-
 from medmost.store import settings
 from medmost.store.transaction import Transaction
 

@@ -1,7 +1,5 @@
 """Map current and previous remote record IDs (refs) to pairs, and store tombstones of unknown records."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from types import MappingProxyType
 from typing import NamedTuple

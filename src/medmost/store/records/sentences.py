@@ -3,8 +3,6 @@
 A sentence is identified by a keyed hash of its clinic and its text. The text is not stored.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 from typing import Final, NamedTuple
 

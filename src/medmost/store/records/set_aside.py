@@ -3,8 +3,6 @@
 `sync.pairs.trial_holds` defines them. They are ignored only while their kind is on trial.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Final
 

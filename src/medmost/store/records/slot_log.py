@@ -8,8 +8,6 @@ name a Slot only by a keyed hash, each with its own key, so that no rows link a 
   and the place of a past visit after the clinic has purged the Slot.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from typing import Final
 

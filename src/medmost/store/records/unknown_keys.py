@@ -4,8 +4,6 @@ Any create could duplicate such a record, so creates in its list are preceded by
 corrected or deleted (rule: look-before-repeat).
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from medmost.domain.record import Observation

@@ -4,8 +4,6 @@ It is not encrypted, so it has only the day. An entry stays until that day has p
 taken for deleted.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import NamedTuple
 

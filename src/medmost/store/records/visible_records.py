@@ -3,8 +3,6 @@
 The overview, the metric and the task list count with this rule, so their figures agree.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable, Mapping
 from operator import attrgetter
 from typing import Any, Final, NamedTuple

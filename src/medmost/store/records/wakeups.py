@@ -4,8 +4,6 @@ Hundreds of thousands of deliveries may be affected. Each transaction handles on
 are not blocked for long. Progress is stored in the database and survives a restart.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Tables for appointment booking: availability, sessions and the result of each request."""
 
-from __future__ import annotations
-
 from sqlalchemy import BigInteger, Column, Float, Index, LargeBinary, String, Table
 
 from medmost.store.schema.columns import INT64, metadata, where

@@ -1,7 +1,5 @@
 """Metadata, column types and index options that all tables share."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from sqlalchemy import BigInteger, Integer, MetaData, text

@@ -1,7 +1,5 @@
 """Tables for signed documents and the official dictionaries that define their codes."""
 
-from __future__ import annotations
-
 from sqlalchemy import Column, Float, Index, LargeBinary, String, Table
 
 from medmost.store.schema.columns import INT64, metadata

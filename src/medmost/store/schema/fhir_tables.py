@@ -1,7 +1,5 @@
 """Tables of the FHIR connector (see `store.records.memberships`). They contain no patient identifiers."""
 
-from __future__ import annotations
-
 from sqlalchemy import Column, Float, Index, PrimaryKeyConstraint, String, Table
 
 from medmost.store.schema.columns import metadata, where

@@ -1,7 +1,5 @@
 """Tables for the history horizon (see `store.records.horizon`). They contain no patient identifiers."""
 
-from __future__ import annotations
-
 from sqlalchemy import BigInteger, Column, Float, Index, PrimaryKeyConstraint, String, Table
 
 from medmost.store.schema.columns import INT64, metadata

@@ -3,8 +3,6 @@
 The counters (`books`) must balance. The journal contains one hash chain per writer.
 """
 
-from __future__ import annotations
-
 from sqlalchemy import BigInteger, Column, Float, Index, LargeBinary, PrimaryKeyConstraint, String, Table
 
 from medmost.store.schema.columns import INT64, metadata, where

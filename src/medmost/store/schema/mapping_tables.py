@@ -1,7 +1,5 @@
 """Tables for mapping versions, observed schemas and schema drift, and the staged rollout of kinds."""
 
-from __future__ import annotations
-
 from sqlalchemy import Column, Float, Index, LargeBinary, PrimaryKeyConstraint, String, Table
 
 from medmost.store.schema.columns import INT64, metadata, where

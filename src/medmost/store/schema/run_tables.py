@@ -1,7 +1,5 @@
 """Tables for the slices of audits and migrations (see `features.reconciliation.runs.slices`)."""
 
-from __future__ import annotations
-
 from sqlalchemy import BigInteger, Column, Float, Index, PrimaryKeyConstraint, String, Table
 
 from medmost.store.schema.columns import INT64, metadata

@@ -4,8 +4,6 @@ Record bodies are encrypted (see `crypto.cipher`). Only references, versions, st
 stored in plaintext. Importing this module registers all tables in `metadata`.
 """
 
-from __future__ import annotations
-
 from sqlalchemy import (
     BigInteger,
     Column,

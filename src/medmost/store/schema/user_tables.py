@@ -1,7 +1,5 @@
 """Tables for citizen links, console accounts and sessions, bulk proposals, contacts and policy checks."""
 
-from __future__ import annotations
-
 from sqlalchemy import BigInteger, Column, Float, Index, LargeBinary, String, Table
 
 from medmost.store.schema.columns import INT64, metadata, where

@@ -1,7 +1,5 @@
 """The indexes for verification. They contain no patient identifiers."""
 
-from __future__ import annotations
-
 from sqlalchemy import Column, Float, Index, String, Table
 
 from medmost.store.schema.columns import INT64, metadata

@@ -1,7 +1,5 @@
 """Tables for assigning and filtering the records in the operators' worklists."""
 
-from __future__ import annotations
-
 from sqlalchemy import Column, Float, Index, LargeBinary, PrimaryKeyConstraint, String, Table
 
 from medmost.store.schema.columns import INT64, metadata, where

@@ -3,8 +3,6 @@
 The portal rejects a manual entry in a slot that is marked as taken. Every other change of a slot is sent.
 """
 
-from __future__ import annotations
-
 from functools import cached_property
 from typing import Final, NamedTuple
 

@@ -1,7 +1,5 @@
 """Track double entry during ingestion. An entry in one system waits for the second entry in the other."""
 
-from __future__ import annotations
-
 from msgspec.structs import replace
 
 from medmost.domain.kinds import DOUBLE_ENTRY_KINDS

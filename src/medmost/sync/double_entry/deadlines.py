@@ -1,7 +1,5 @@
 """Close comparisons whose deadline has passed. Missing or differing entries go to a clerk for review."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from msgspec.structs import replace

@@ -4,8 +4,6 @@ The expected record is computed by applying the kind's mapping to the target sys
 reading the result back. This exposes mapping errors but ignores differences in formatting.
 """
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from msgspec.structs import replace

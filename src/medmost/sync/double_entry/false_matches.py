@@ -1,7 +1,5 @@
 """Separate two similar records, of which one was mistaken for the other's mistyped second entry."""
 
-from __future__ import annotations
-
 from msgspec.structs import replace
 
 from medmost.domain.record import Side

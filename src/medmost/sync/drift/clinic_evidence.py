@@ -3,8 +3,6 @@
 An empty OID means that the records of all clinics count, as they do for records that name no clinic.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from medmost.domain.record import FieldKey, Pair, Side

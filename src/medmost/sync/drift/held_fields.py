@@ -5,8 +5,6 @@ synchronized as usual. A hold ends when the field returns, when its mapping chan
 releases it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 
 import msgspec

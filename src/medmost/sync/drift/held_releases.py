@@ -5,8 +5,6 @@ Until the last batch is complete, no records of the kind are sent to that system
 may still be missing the field.
 """
 
-from __future__ import annotations
-
 import msgspec
 
 from medmost.domain import pairing

@@ -3,8 +3,6 @@
 Missing and invalid values are retained at every clinic, so a scope that is too narrow clears nothing.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Count the consecutive records with an invalid or missing required value, and hold the field after a run."""
 
-from __future__ import annotations
-
 import re
 
 from medmost.domain.record import FieldKey, Problem

@@ -4,8 +4,6 @@ A label is any field whose values can withhold a record. Doctors release a resul
 label, so only a rename or the loss of unrestricted labels shows that the field is unreadable.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from medmost.domain.record import FieldKey, Pair, Side

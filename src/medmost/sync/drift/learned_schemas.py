@@ -1,7 +1,5 @@
 """Load and save the schema that medmost has learned for a system's data type."""
 
-from __future__ import annotations
-
 import msgspec
 
 from medmost.mapping.drift.profile import LearnedSchema, SchemaLearner

@@ -4,8 +4,6 @@ A record retains such a value until another record of its clinic shows that the 
 `sync.rereads.field_probes` reads those records, and applies the decisions to the pairs.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Release the held fields that a system returns again."""
 
-from __future__ import annotations
-
 from medmost.domain.record import FieldKey, Side
 from medmost.domain.states import Missing, Presence
 from medmost.mapping.drift.lost_values import ROWS, lost_member, value_at

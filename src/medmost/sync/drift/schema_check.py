@@ -7,8 +7,6 @@ reason, the record is read before the update unless the system has recently retu
 paths.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import defaultdict
 from collections.abc import Callable, Hashable

@@ -3,8 +3,6 @@
 Its reads take history's turns and can last for hours, so it has its own loop.
 """
 
-from __future__ import annotations
-
 import asyncio
 
 import structlog

@@ -4,8 +4,6 @@ Each process has one engine. After `stop` is set, reads are canceled, in-flight 
 `Engine.run` returns.
 """
 
-from __future__ import annotations
-
 import asyncio
 import math
 from collections.abc import Callable, Collection, Coroutine, Mapping, Sequence

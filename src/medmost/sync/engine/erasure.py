@@ -4,8 +4,6 @@ An upcoming appointment continues without its values. A wrong copy gets a pair t
 names no patient.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """Purge expired data, sign the journal's chain heads and adjust deadlines if the clock is set back."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable
 from functools import partial

@@ -1,7 +1,5 @@
 """Read the lists of one system so that a long or slow list does not delay the others."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Collection
 from contextlib import suppress

@@ -3,8 +3,6 @@
 The changes are stored in the state database, which each process polls every few seconds.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterable, Mapping
 from typing import Any, Final

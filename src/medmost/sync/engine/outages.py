@@ -4,8 +4,6 @@ The start and the end of an outage each produce one event. When an outage ends, 
 immediately.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Mapping
 from datetime import datetime
 from functools import partial

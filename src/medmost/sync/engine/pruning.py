@@ -1,7 +1,5 @@
 """Apply changes to the history horizons, and prune the pairs that have passed them."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from medmost.domain.horizon import DAY_SECONDS, Horizon

@@ -5,8 +5,6 @@ the last complete cycle, so no change is read before the earlier ones of its lis
 memory, and all times are monotonic (rule: own-clock-prolongs-nothing).
 """
 
-from __future__ import annotations
-
 import asyncio
 import math
 from collections.abc import AsyncIterator, Callable, Sequence

@@ -4,8 +4,6 @@ A repeated sentence can still be a finding, so the count releases nothing. It on
 are withdrawn now or after an operator's confirmation.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from functools import partial
 from typing import Final, NamedTuple

@@ -1,7 +1,5 @@
 """Process roles. `medmost run` runs all roles, and `medmost worker --roles` runs a subset."""
 
-from __future__ import annotations
-
 from medmost.domain.errors import Fatal
 from medmost.translation import gettext as _
 

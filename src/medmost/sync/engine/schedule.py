@@ -5,8 +5,6 @@ tenth of the range. An outage does not affect the interval, because the polls th
 repeated when it ends. A list that fails while its system is reachable is retried with exponential backoff.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Collection, Mapping
 from types import MappingProxyType

@@ -1,7 +1,5 @@
 """The state database services that system adapters use: token storage, the time and known record versions."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from medmost.crypto.cipher import Cipher

@@ -4,8 +4,6 @@ During an outage, a pause or a safety stop, the citizen sees an appointment that
 The same applies while either record is invalid.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from medmost.domain.horizon import DAY_SECONDS

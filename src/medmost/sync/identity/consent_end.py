@@ -1,7 +1,5 @@
 """The deletion after every end of a consent: a withdrawal, an expiry or the end of a representation."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from medmost.store.channels import documents

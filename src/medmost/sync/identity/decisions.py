@@ -1,7 +1,5 @@
 """Operators' decisions that override the attribution of records. The caller journals the actor."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from msgspec.structs import replace

@@ -4,8 +4,6 @@ The erased patient's attributes are gone, so a new holder is compared with the e
 match, the time before the new holder belongs to an unknown person.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from msgspec.structs import replace

@@ -1,7 +1,5 @@
 """Records when a personal record received its policy number."""
 
-from __future__ import annotations
-
 from medmost.domain.attribution import UNKNOWN_START
 from medmost.domain.record import Filing, Side
 from medmost.domain.states import Hold, Presence

@@ -3,8 +3,6 @@
 A history starts only when it is first needed, because an upgrade step would have to read every policy.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from functools import partial
 from typing import NamedTuple

@@ -4,8 +4,6 @@ A policy gets assignments once its number or holder changes, or another policy s
 has any assignment, every policy that has or had the number has assignments too.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping
 
 from msgspec.structs import replace

@@ -5,8 +5,6 @@ covers. The review compares the policies with the stored holder. It moves the li
 drops additional policies that are not the holder's, and suspends, resumes or ends the link.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from copy import deepcopy
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Compare policies with those of linked patients, and extend a link if the holder is certainly the same."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Final
 

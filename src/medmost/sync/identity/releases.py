@@ -1,7 +1,5 @@
 """Operators' actions that end a pair's reasons, or add one. Features never change the flags themselves."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from copy import deepcopy
 

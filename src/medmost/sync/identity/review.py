@@ -1,7 +1,5 @@
 """Applies the rules of `owners` again after the history of a number or its records have changed."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 
 from medmost.domain.attribution import all_same, is_contested

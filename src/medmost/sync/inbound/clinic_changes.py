@@ -1,7 +1,5 @@
 """Attribute the versions that arrive from EMIAS to their clinics, for the Clinics page."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from medmost.domain.record import Side

@@ -1,7 +1,5 @@
 """Ingest a batch in which a record may cause an unexpected exception."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Give the FHIR connector, which has no database access, the dictionaries, known records and its index."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from functools import partial
 from typing import Protocol

@@ -1,7 +1,5 @@
 """The linked patients, for whom the clinic system's per-patient lists are polled (rule: linked-only)."""
 
-from __future__ import annotations
-
 from functools import partial
 from typing import Final
 

@@ -4,8 +4,6 @@ Like a webhook, a quick read only makes a change arrive sooner. It leaves the st
 and the counters of the safety stops alone, so the next polling cycle finds any change that it has missed.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from typing import Literal
 

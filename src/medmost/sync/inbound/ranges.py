@@ -1,7 +1,5 @@
 """Ingest a part of a list whose position the caller stores, such as one slice of a migration."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Callable
 from functools import partial
 from typing import Literal

@@ -3,8 +3,6 @@
 A clinic's API may stop returning a doctor who has left, although the visits with that doctor are unchanged.
 """
 
-from __future__ import annotations
-
 from msgspec.structs import replace
 
 from medmost.domain.kinds import Kind

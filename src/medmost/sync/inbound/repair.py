@@ -6,8 +6,6 @@ field's owner wins or an operator decides. A record that disappeared from its sy
 treated as if it had never existed, and is created again if creation is allowed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 import msgspec

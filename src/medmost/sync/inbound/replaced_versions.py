@@ -1,7 +1,5 @@
 """Detect the return of a version that the clinic had replaced (rule: replaced-stays-replaced)."""
 
-from __future__ import annotations
-
 from medmost.domain import rereads
 from medmost.domain.record import Pair, Side
 from medmost.domain.rereads import Verdict

@@ -1,7 +1,5 @@
 """Retry and report the entries that a list has skipped. Their IDs are unknown, so no task can list them."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from medmost.domain.rereads import MAX_WAIT_SECONDS

@@ -1,7 +1,5 @@
 """Count the changes that scheduled polls find although their system should have sent webhooks for them."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 
 from medmost.domain.record import Side

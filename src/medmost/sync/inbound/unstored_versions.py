@@ -1,7 +1,5 @@
 """Keeps the summary of a version whose values are not stored, if a retraction may depend on it."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from msgspec.structs import replace

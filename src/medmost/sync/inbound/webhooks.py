@@ -5,8 +5,6 @@ used if its pair is known and its version is newer. If the payload is not suffic
 the system and the webhook is processed again with the response.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import math

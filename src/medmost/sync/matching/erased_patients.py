@@ -1,7 +1,5 @@
 """Block the records of an erased patient until the patient is linked again (rule: erased-stays-out)."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from medmost.domain.attribution import OPEN, UNKNOWN_START

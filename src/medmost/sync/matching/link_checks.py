@@ -1,7 +1,5 @@
 """Review links for a cause other than a changed policy: a date, a register or an operator's confirmation."""
 
-from __future__ import annotations
-
 from datetime import datetime
 from typing import Final
 

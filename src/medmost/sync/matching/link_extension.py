@@ -4,8 +4,6 @@ After the link is extended, both policy numbers resolve to the same patient (rul
 the records of both policies are synchronized.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from medmost.domain.identity import (

@@ -5,8 +5,6 @@ rollback loses that fact, the tombstone looks like a user's deletion, and propag
 patient's record at EMIAS (rule: own-delete-is-nobodys).
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from medmost.domain.kinds import Kind

@@ -4,8 +4,6 @@ With timestamps as versions, a lost visit looks deleted, and a new record with i
 version. Only the time of the backup, which an operator states, tells these apart.
 """
 
-from __future__ import annotations
-
 from enum import Enum, auto
 
 from medmost.domain.reassignment import same_key_except_patient

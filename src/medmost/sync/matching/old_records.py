@@ -4,8 +4,6 @@ Only records without a pair are skipped. A pair is synchronized as usual until h
 it is restored if the clinic changes its record afterward, because the horizon limits only new copies.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from medmost.domain.record import BOTH, Observation, Side

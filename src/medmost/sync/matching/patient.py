@@ -6,8 +6,6 @@ known record refers to a different patient, for example because of a faulty port
 quarantined and the record is neither stored nor sent (rule: patient-stays).
 """
 
-from __future__ import annotations
-
 from medmost.domain.identity import (
     ATTRIBUTES,
     compare_with_consenter,

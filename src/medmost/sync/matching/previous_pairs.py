@@ -4,8 +4,6 @@ A search would miss a counterpart that was deleted, redated or moved to another 
 rebuilds the pair from the two stored IDs, and `resume` handles the first read of each record, in any order.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from medmost.domain.record import BOTH, Side, SideState

@@ -8,8 +8,6 @@ the copy, and a repair does one of three things:
 - Any other record is held as an orphan, so a booking is rejected and nothing is sent to the clinic.
 """
 
-from __future__ import annotations
-
 from typing import Final, NamedTuple
 
 from medmost.domain.pairing import reset_side

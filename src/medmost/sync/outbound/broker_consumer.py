@@ -5,8 +5,6 @@ broker, and the message is acknowledged after the commit. If the broker is unava
 supplies less urgent work first, due deliveries are claimed directly from the database.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import deque
 from collections.abc import Collection, Sequence

@@ -6,8 +6,6 @@ published again. A duplicate reference only causes an extra claim attempt. The b
 the backlog, and the rest stays in the database.
 """
 
-from __future__ import annotations
-
 import asyncio
 from functools import partial
 

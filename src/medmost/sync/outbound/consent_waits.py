@@ -3,8 +3,6 @@
 Only a first copy waits. A copy that the recipient already has is still corrected and retracted.
 """
 
-from __future__ import annotations
-
 from functools import partial
 
 from medmost.domain.consent_scope import Scope

@@ -1,7 +1,5 @@
 """Return a claimed delivery to the outbox if its write cannot be sent yet."""
 
-from __future__ import annotations
-
 from medmost.domain.merge import PlannedWrite
 from medmost.domain.record import Side
 from medmost.domain.rereads import MAX_WAIT_SECONDS

@@ -4,8 +4,6 @@ Each side has its own loop. Results are committed as they arrive, without waitin
 was claimed with them. While the queue keeps every connection busy, they are committed in larger groups.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Sequence
 from functools import partial

@@ -3,8 +3,6 @@
 An unconfirmed write stays recorded, so a retry starts with a read-back (rule: look-before-repeat).
 """
 
-from __future__ import annotations
-
 from functools import partial
 
 from medmost import failures

@@ -5,8 +5,6 @@ was rolled back, every write also depends on the source's list, because the stor
 changed or deleted in the lost period (rule: resume-from-cursors).
 """
 
-from __future__ import annotations
-
 from functools import cached_property
 
 from medmost.domain.marks import RESULT

@@ -3,8 +3,6 @@
 See (rule: requests-expire) and (rule: offered-is-bookable).
 """
 
-from __future__ import annotations
-
 from medmost.domain.appointments.answers import LATE
 from medmost.domain.appointments.plans import rejection_values
 from medmost.domain.horizon import starts_at

@@ -5,8 +5,6 @@ depend on the length of the patient's history. The queues exist only in memory. 
 deliveries become due at their stored times, which are spread out.
 """
 
-from __future__ import annotations
-
 from collections import OrderedDict
 from collections.abc import Callable, Iterable, Sequence
 from itertools import islice

@@ -4,8 +4,6 @@ This happens after a lost response (rule: look-before-repeat), after a version c
 read or search before a write finds something unexpected. Ordinarily, the record is ingested and merged again.
 """
 
-from __future__ import annotations
-
 import msgspec
 
 from medmost.domain import pairing

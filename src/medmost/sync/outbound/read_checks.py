@@ -3,8 +3,6 @@
 A write is conditional on the record's version. These checks find the changes that a version does not show.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 

@@ -4,8 +4,6 @@ A notice is the rejected record that replaces a booking whose new time may not b
 (rule: booking-has-a-reason).
 """
 
-from __future__ import annotations
-
 from medmost.domain.appointments.notices import notice_for
 from medmost.domain.appointments.values import is_upcoming_booking
 from medmost.domain.record import Sent

@@ -1,7 +1,5 @@
 """Send the request for one delivery and classify the result."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from typing import Literal
 

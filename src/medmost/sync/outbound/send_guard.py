@@ -6,8 +6,6 @@ continues. It must therefore pass every write that a claim would prepare.
 A delivery whose requests take long also renews its lease here (rule: one-request-at-a-time).
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass

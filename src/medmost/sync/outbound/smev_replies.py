@@ -4,8 +4,6 @@ A reply arrives through the SMEV queue some time after the event was sent. A suc
 history of the service request, so only rejections need processing here.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Final

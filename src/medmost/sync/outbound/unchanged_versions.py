@@ -3,8 +3,6 @@
 A version that is a time in whole seconds is the same for two changes within one second.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 

@@ -4,8 +4,6 @@
 `final_rejections`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 

@@ -3,8 +3,6 @@
 Otherwise, the clinic's record would replace the citizen's choice, and both systems would look in sync.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from typing import Final

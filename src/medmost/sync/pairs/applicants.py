@@ -1,7 +1,5 @@
 """Forward the booking or request of a patient without a link, and tell the clinic who has applied."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from medmost.domain.horizon import DAY_SECONDS

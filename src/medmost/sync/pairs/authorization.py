@@ -5,8 +5,6 @@ Deliveries, РЭМД files, the booking endpoint, the console and the citizen's 
 updates in the transaction that changes a policy.
 """
 
-from __future__ import annotations
-
 from enum import Enum, auto
 
 from medmost.domain.consent import (

@@ -3,8 +3,6 @@
 The index is stored by `store.channels.availability`. `domain.bookable` decides which slots are offered.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from datetime import datetime
 from functools import partial

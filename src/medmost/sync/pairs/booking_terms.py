@@ -3,8 +3,6 @@
 The lookups lock no rows, so that bookings and pages of slots never queue for one schedule.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Indexes why each pair needs an operator, so that lists can count and group pairs without decryption."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 
 from msgspec.structs import replace

@@ -4,8 +4,6 @@ A write counts once, when it stops being unconfirmed. The evidence can be its re
 or a webhook.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections import Counter
 from dataclasses import dataclass

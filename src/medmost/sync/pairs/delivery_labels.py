@@ -4,8 +4,6 @@ A *trigger* names the external change that makes a write necessary, such as `emi
 counts and holds only the deliveries with its trigger (rule: stops-hold-their-trigger).
 """
 
-from __future__ import annotations
-
 from medmost.domain.kinds import Kind
 from medmost.domain.merge import changed
 from medmost.domain.reasons import FORBIDDING, Reason

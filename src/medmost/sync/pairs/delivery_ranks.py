@@ -1,7 +1,5 @@
 """Assign each delivery its place in the order of work (rule: order-of-work)."""
 
-from __future__ import annotations
-
 from medmost.domain.horizon import DAY_SECONDS, starts_at
 from medmost.domain.record import Pair, Side
 from medmost.domain.states import Hold, Presence

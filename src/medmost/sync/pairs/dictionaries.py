@@ -1,7 +1,5 @@
 """Build the compression dictionaries of a kind from its mapping (see `store.records.compression`)."""
 
-from __future__ import annotations
-
 from functools import lru_cache
 
 from medmost.domain.record import Side, SideState

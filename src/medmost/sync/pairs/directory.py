@@ -5,8 +5,6 @@ organization, including a record of a patient who may link later, its copy is ma
 The same applies to the former OID of an organization that has got a new one.
 """
 
-from __future__ import annotations
-
 from typing import Final
 from weakref import WeakKeyDictionary
 

@@ -1,7 +1,5 @@
 """Find the stored results that an earlier release would disclose (rules: hiv-by-name, own-notes-only)."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from medmost.domain.hiv_names import names_hiv

@@ -1,7 +1,5 @@
 """Identify the doctor of a registered document by SNILS, not by name (rule: doctor-by-snils)."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from medmost.domain.corrections import keeps_wording

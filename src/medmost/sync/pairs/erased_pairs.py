@@ -1,7 +1,5 @@
 """The pairs that medmost still has of an erased patient, and their end (rule: erasure-keeps-protections)."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from medmost.domain.erasure import booked_until

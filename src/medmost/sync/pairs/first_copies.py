@@ -1,7 +1,5 @@
 """Decide whether a record waits for its clinic to be connected (rule: connected-clinics-only)."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from medmost.domain.reasons import is_recalled

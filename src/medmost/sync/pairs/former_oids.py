@@ -1,7 +1,5 @@
 """Split an organization's pair if its OID has changed (see `sync.pairs.directory`)."""
 
-from __future__ import annotations
-
 from medmost.domain.record import Side, SideState
 from medmost.domain.states import Hold, Presence
 from medmost.store.records.pairs import PairRow

@@ -1,7 +1,5 @@
 """Recognize the bookings that the clinic's existing service has made, and keeps up to date at КУ ФЭР."""
 
-from __future__ import annotations
-
 from medmost.domain.routes import RouteName
 from medmost.domain.states import PairState
 from medmost.domain.visibility import shows_outdated_copy

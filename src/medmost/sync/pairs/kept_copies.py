@@ -5,8 +5,6 @@ sentence has yet to be counted (`sync.engine.repeated_sentences`) or awaits an o
 document that is signed but not sent stays for the same time, so that its doctor need not sign again.
 """
 
-from __future__ import annotations
-
 from msgspec.structs import replace
 
 from medmost.domain.corrections import delivered_fields

@@ -4,8 +4,6 @@ The hub cannot be queried, and it knows a booking by an ID that only medmost has
 citizen therefore sees the booking unchanged, whatever the clinic does with the visit.
 """
 
-from __future__ import annotations
-
 from medmost.domain.horizon import DAY_SECONDS, starts_at
 from medmost.domain.record import Pair
 from medmost.store.records import rechecks

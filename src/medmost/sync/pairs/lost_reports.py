@@ -5,8 +5,6 @@ setting, one for each of the record's refs, until a pair has that ref. A restore
 author.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 import orjson

@@ -1,7 +1,5 @@
 """Keep what a citizen was shown of a result when its copy is removed or replaced."""
 
-from __future__ import annotations
-
 from medmost.domain.corrections import keeps_wording
 from medmost.domain.kinds import Kind
 from medmost.domain.marks import RESULT

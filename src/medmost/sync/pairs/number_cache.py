@@ -1,7 +1,5 @@
 """The history of policy numbers as read and changed by one unit of work."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from medmost.crypto.cipher import Cipher

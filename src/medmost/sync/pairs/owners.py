@@ -1,7 +1,5 @@
 """The rules that follow from a record's possible owners (rule: record-has-owner). They change nothing."""
 
-from __future__ import annotations
-
 from msgspec.structs import replace
 
 from medmost.domain.attribution import INHERITED, all_same, candidates, is_contested, is_same, shown

@@ -1,7 +1,5 @@
 """The clinic that keeps a record. Field guards and connections apply to each clinic separately."""
 
-from __future__ import annotations
-
 from medmost.domain.kinds import Kind
 from medmost.domain.record import Pair
 from medmost.store.records.clinics import CLINIC_FIELD

@@ -1,7 +1,5 @@
 """Detect that the clinic has moved a record to another patient's card (rule: retractions-pass)."""
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

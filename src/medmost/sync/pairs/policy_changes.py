@@ -1,7 +1,5 @@
 """Move the ФЕРЗЛ check of a policy forward in the transaction that changes the policy."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from typing import Final
 

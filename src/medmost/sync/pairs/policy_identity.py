@@ -1,7 +1,5 @@
 """Reads from a stored policy who it describes."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass, field
 from typing import Final, NamedTuple

@@ -1,7 +1,5 @@
 """Facts about a portal booking that need more than its pair, such as whether it is answered or forwarded."""
 
-from __future__ import annotations
-
 from medmost.domain.appointments.answers import without_notes
 from medmost.domain.appointments.table import UnlinkedBookings
 from medmost.domain.appointments.values import value_of

@@ -9,8 +9,6 @@ value and did not come from the document. If the document now contains a differe
 during the hold, and that change is propagated.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Sequence
 from functools import partial
 from typing import NamedTuple

@@ -4,8 +4,6 @@
 one on display, its findings can be derived from it. They are stored only when that is about to end.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection
 from datetime import UTC, datetime

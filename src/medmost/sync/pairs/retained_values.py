@@ -1,7 +1,5 @@
 """Note in a pair which lost values it retains, and end those notes. The caller replans the pair."""
 
-from __future__ import annotations
-
 from medmost.domain.record import FieldKey, Pair, Retained, Side
 from medmost.domain.states import Missing
 from medmost.mapping.drift.lost_values import lost_member

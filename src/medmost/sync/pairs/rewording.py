@@ -1,7 +1,5 @@
 """Tell new wording by medmost from a change by the clinic, for every kind (rule: marks-are-not-changes)."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 from typing import Any, Final
 

@@ -1,7 +1,5 @@
 """In-memory state for schema drift detection: the learned schemas and the held fields."""
 
-from __future__ import annotations
-
 import math
 from collections import defaultdict
 from collections.abc import Mapping

@@ -4,8 +4,6 @@ The clinic's slot does not change when its schedule or organization closes. The 
 derived from all three records, and the slots are planned again when one of the other two changes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from typing import Final
 

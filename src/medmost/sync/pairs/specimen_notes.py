@@ -1,7 +1,5 @@
 """Give a result a task or a new document if a specimen's note cannot be shown (rule: own-notes-only)."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from msgspec.structs import replace

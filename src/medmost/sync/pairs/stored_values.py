@@ -1,7 +1,5 @@
 """Delete the values of a personal record that has no consent, or whose pair is closed (rule: linked-only)."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Recognize the writes that wait only because of a trial (rule: trials-count-own-errors)."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from medmost.domain.record import BOTH

@@ -4,8 +4,6 @@ Each channel identifies records by its own IDs and versions. If existing records
 channel, each of them would appear to be deleted or new.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from functools import partial
 

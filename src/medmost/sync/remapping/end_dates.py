@@ -1,7 +1,5 @@
 """Apply the end dates that have arrived. A clinic closes on its date, although its record does not change."""
 
-from __future__ import annotations
-
 from functools import partial
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Mapping changes made in the console. They apply to every running process and survive a restart."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from typing import Final
 

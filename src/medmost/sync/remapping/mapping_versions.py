@@ -5,8 +5,6 @@ read, compared and planned with the new version, so `medmost mapping diff` and `
 effect that the change would have.
 """
 
-from __future__ import annotations
-
 from medmost.mapping.version import encoded, kind_hash
 from medmost.store.controls import bulk_proposals, mapping_versions, safety_stops
 from medmost.store.controls.mapping_versions import MappingVersion

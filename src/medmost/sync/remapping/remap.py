@@ -11,8 +11,6 @@ change only accepts or withholds more, writes wait only for the invalid records,
 afterward.
 """
 
-from __future__ import annotations
-
 import asyncio
 from functools import partial
 

@@ -1,7 +1,5 @@
 """Report the kinds whose records have not been verified within their stated time (rule: bounded-error)."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from functools import partial
 from typing import Final

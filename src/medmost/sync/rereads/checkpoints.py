@@ -4,8 +4,6 @@ A checkpoint also lists the earlier records that still need attention: those tha
 the findings that are not ingested yet. The resumed pass reads them by ID, so an interruption loses none.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from functools import partial
 from typing import Final

@@ -4,8 +4,6 @@ This can take days in a city, so it has its own loop. A batch and its position a
 processes that share a database take turns.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from typing import Final

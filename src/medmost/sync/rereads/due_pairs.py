@@ -4,8 +4,6 @@ These are slots that have passed, were rejected as taken or belong to a changed 
 for a policy, closed pairs with an open task and the pairs of erased patients.
 """
 
-from __future__ import annotations
-
 from medmost.domain.record import Side
 from medmost.store.records import rechecks
 from medmost.store.transaction import Transaction

@@ -1,7 +1,5 @@
 """Read the records that decide about missing values, and apply the decisions to the pairs."""
 
-from __future__ import annotations
-
 from collections import Counter
 from functools import partial
 from math import inf

@@ -1,7 +1,5 @@
 """Find the stored records that can show whether a system still returns a field."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from random import Random
 

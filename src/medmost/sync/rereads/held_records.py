@@ -3,8 +3,6 @@
 Such a record can become valid without appearing in any list.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from functools import partial
 

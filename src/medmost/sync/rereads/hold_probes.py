@@ -1,7 +1,5 @@
 """Read a few records at intervals while a field is held as lost (rules: guards-end, unreadable-labels)."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from enum import Enum, auto
 from functools import partial

@@ -1,7 +1,5 @@
 """Read the part of a list whose modification times are in a range, for audits and for verification."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from datetime import UTC, datetime
 from typing import Final, Protocol

@@ -1,7 +1,5 @@
 """Estimate the requests and the time that a verification pass needs, from the stored records."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Mapping
 from typing import Final

@@ -4,8 +4,6 @@ The module also runs the other background reads of single records: missing bodie
 `field_probes`.
 """
 
-from __future__ import annotations
-
 from functools import partial
 from typing import Final
 

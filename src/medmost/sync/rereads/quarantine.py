@@ -3,8 +3,6 @@
 A repair that an operator requests reads all quarantined records.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final
 

@@ -4,8 +4,6 @@ Each patient then appears as a duplicate, and no earlier ID is known to the syst
 this. Its release tells verification that the earlier IDs are deleted.
 """
 
-from __future__ import annotations
-
 from functools import partial
 from typing import Final
 

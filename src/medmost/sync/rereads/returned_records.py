@@ -1,7 +1,5 @@
 """End a safety stop for unannounced deletions when its records have returned (rule: guards-end)."""
 
-from __future__ import annotations
-
 from functools import partial
 from random import Random
 from typing import Final, NamedTuple

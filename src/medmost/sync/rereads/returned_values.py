@@ -3,8 +3,6 @@
 The evidence counts only at the end of the pass, because a table may be restored a few rows at a time.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from dataclasses import dataclass, field
 from functools import partial

@@ -3,8 +3,6 @@
 Without `read.gone`, such a response is no deletion, so the copy stays. But medmost cannot vouch for it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 
 from msgspec.structs import replace

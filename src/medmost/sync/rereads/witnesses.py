@@ -3,8 +3,6 @@
 An account that has lost its permissions, like a wrong route, gets the same response as for a deleted record.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from functools import partial
 from typing import Final

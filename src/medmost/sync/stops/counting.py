@@ -1,7 +1,5 @@
 """Add the findings of a transaction to the earlier ones with which they count (rule: count-by-time)."""
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Iterator
 from functools import cache, partial

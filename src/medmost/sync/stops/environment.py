@@ -7,8 +7,6 @@ The systems are checked before the first write and every minute afterward. A mis
 until an operator reviews it. A check that cannot run because of an outage has no effect.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Mapping
 

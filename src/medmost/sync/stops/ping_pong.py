@@ -1,7 +1,5 @@
 """Detect two writers that repeatedly revert a field, and require manual review (rule: two-writers)."""
 
-from __future__ import annotations
-
 import hashlib
 from typing import Any
 

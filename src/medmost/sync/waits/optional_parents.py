@@ -3,8 +3,6 @@
 A laboratory that is unlisted or held for review must not block its results (rule: gap-changes-nothing).
 """
 
-from __future__ import annotations
-
 from medmost.domain.record import BOTH, UNKNOWN_PARENT, Problem, Side
 from medmost.domain.states import PairState, Presence
 from medmost.mapping.value_errors import value_class

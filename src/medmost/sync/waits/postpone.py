@@ -4,8 +4,6 @@ A rejection for an unknown parent usually means that the parent is still queued.
 specific pair, without a time limit, and is resumed when the parent arrives.
 """
 
-from __future__ import annotations
-
 from medmost.domain.record import BOTH, Pair, Side
 from medmost.domain.states import DeliveryState, Hold, Presence
 from medmost.domain.traffic.priorities import FIRST_HISTORY_RANK

@@ -6,8 +6,6 @@ by a blind index. The same patient can also book the slot again, and the new vis
 cancellation.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable
 

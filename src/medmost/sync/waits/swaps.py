@@ -4,8 +4,6 @@ If two records swap places, each update is rejected because of the other. One co
 deleted and created again, which frees its place for the other. Records at EMIAS are never deleted for this.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Sequence
 from typing import Final

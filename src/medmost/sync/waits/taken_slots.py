@@ -1,7 +1,5 @@
 """Stop offering a time that the clinic has rejected, although medmost has it as free."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from medmost.domain.bookable import SCHEDULE, SLOT

@@ -1,7 +1,5 @@
 """Authentication for systems that have a definition file. For ЕСИА, see `gosuslugi/esia.py`."""
 
-from __future__ import annotations
-
 import base64
 from collections.abc import Awaitable, Callable, Mapping
 from typing import Any

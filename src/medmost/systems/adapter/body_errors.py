@@ -1,7 +1,5 @@
 """Detection of errors in the body of a response that has a success status."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from medmost.systems.adapter.definition.language import SystemFile

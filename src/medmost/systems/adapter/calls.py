@@ -1,7 +1,5 @@
 """HTTP requests built from a system's definition file."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 from types import MappingProxyType

@@ -4,8 +4,6 @@ Polling the cards is not enough, since a new patient's records can be read befor
 are therefore listed before a cached one names the patient of a record (rule: restored-system).
 """
 
-from __future__ import annotations
-
 import asyncio
 import math
 from collections.abc import AsyncIterator, Callable, Iterable, Sequence

@@ -4,8 +4,6 @@ A record that is listed under a card may name no patient itself. After a restore
 another patient, so the card is read whenever it has new records (rule: restored-system).
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Awaitable, Callable, Sequence
 

@@ -1,7 +1,5 @@
 """The signed JWT with which a client authenticates in SMART Backend Services (RFC 7523)."""
 
-from __future__ import annotations
-
 import secrets
 from datetime import datetime
 

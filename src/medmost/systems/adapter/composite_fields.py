@@ -4,8 +4,6 @@ Some systems store the date and time of a visit separately, or encode its status
 composite value is added under `medmost`, like the numbers of `NamedRecords`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import Any
 

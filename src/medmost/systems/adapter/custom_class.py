@@ -1,7 +1,5 @@
 """Support for custom connector classes, for systems that a definition file cannot describe."""
 
-from __future__ import annotations
-
 from importlib import import_module
 from typing import Any
 

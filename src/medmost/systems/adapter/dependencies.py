@@ -4,8 +4,6 @@ Saving such a row usually leaves the record's own modification time unchanged. E
 changed rows first, and then reads the records that they affect, unless the kind's own list has returned them.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Iterable, Sequence
 from dataclasses import dataclass, field
 from datetime import timedelta

@@ -1,7 +1,5 @@
 """The client for a system whose kinds have different settings or are listed per patient."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from contextlib import suppress
 from datetime import datetime

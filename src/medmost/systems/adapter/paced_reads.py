@@ -1,7 +1,5 @@
 """Concurrent reads that may need more than a minute's calls (rule: order-of-work)."""
 
-from __future__ import annotations
-
 import asyncio
 import math
 from collections.abc import Awaitable, Callable

@@ -1,7 +1,5 @@
 """Evaluation of the paths and conditions in a system definition."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping
 from functools import cache
 from typing import Any

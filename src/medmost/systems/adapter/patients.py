@@ -1,7 +1,5 @@
 """The patients for whom a system's per-patient lists are requested."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextvars import ContextVar
 from typing import NamedTuple, Protocol

@@ -7,8 +7,6 @@ If a record can be read only under its patient, its reference is `PATIENT/RECORD
 added to it as `medmost.patient`.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import AbstractContextManager

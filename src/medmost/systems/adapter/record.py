@@ -1,7 +1,5 @@
 """Reading and writing of record metadata according to a system's definition."""
 
-from __future__ import annotations
-
 from datetime import datetime, timedelta
 from typing import Any, NamedTuple
 

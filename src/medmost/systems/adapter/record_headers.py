@@ -4,8 +4,6 @@ The header is enough to determine whether a version is already stored. Only the 
 decoded.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from operator import attrgetter
 from typing import Any, TypedDict

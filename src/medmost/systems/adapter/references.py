@@ -4,8 +4,6 @@ On a read, each reference gets the type and identifier of its target, so the map
 by other clients. On a write, each identifier gets the matching reference.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import Any
 

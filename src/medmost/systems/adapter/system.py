@@ -1,7 +1,5 @@
 """The `System` implementation that is driven by a definition file."""
 
-from __future__ import annotations
-
 import base64
 from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager

@@ -1,7 +1,5 @@
 """String templates with placeholders in braces, such as `ge{since}`, which are rendered for each request."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from functools import cache

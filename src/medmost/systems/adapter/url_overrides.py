@@ -1,7 +1,5 @@
 """URL paths in `systems.toml` that override those in the system definition."""
 
-from __future__ import annotations
-
 import msgspec
 
 from medmost.systems.adapter.definition.language import SystemFile, Webhooks

@@ -4,8 +4,6 @@ A server can declare transactions and still apply their entries separately. A Sl
 request of its own before the Appointment is written, and a transaction only frees the vacated Slots.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field
 from itertools import compress

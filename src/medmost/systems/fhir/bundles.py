@@ -1,7 +1,5 @@
 """The pages of FHIR searches and histories."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from datetime import datetime

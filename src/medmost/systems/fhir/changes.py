@@ -6,8 +6,6 @@ The cursor extends that of `TimestampPaginator` with a position in each of these
 cycle resumes all of them. The lower bound advances only after every list has been read to its end.
 """
 
-from __future__ import annotations
-
 import secrets
 from collections.abc import AsyncGenerator, AsyncIterator, Collection, Hashable, Iterable, Mapping
 from contextlib import aclosing

@@ -4,8 +4,6 @@ R4 has `comment` for staff and `patientInstruction` for the patient. The citizen
 reach the staff, so it is stored between two tags. Only that part is shown at the portal.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Any, Final
 

@@ -1,7 +1,5 @@
 """The number of searches that one task sends to a FHIR server at a time."""
 
-from __future__ import annotations
-
 from medmost.domain.traffic.pass_costs import MAX_CONCURRENT_SEARCHES
 from medmost.systems.settings import SystemSettings
 

@@ -1,7 +1,5 @@
 """Selection of the current name, phone number, email and address. Reads and writes use the same rules."""
 
-from __future__ import annotations
-
 from medmost.domain.record import Doc
 from medmost.domain.values import normalize
 from medmost.systems.fhir.datatypes import by_preference, elements, has_ended, string, strings

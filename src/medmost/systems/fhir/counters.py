@@ -4,8 +4,6 @@ Both return a stored version with a later time. After a restore, medmost books a
 with a constant `versionId`, such as OpenEMR, staff have only edited the record.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable
 from functools import partial

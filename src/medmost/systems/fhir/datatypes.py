@@ -1,7 +1,5 @@
 """Typed access to the FHIR R4 data types. Malformed input raises `UnreadableError` with the member's path."""
 
-from __future__ import annotations
-
 import calendar
 import re
 from collections.abc import Iterator, Mapping

@@ -4,8 +4,6 @@ Normalizers are synchronous. A lookup that misses is recorded in `Graph.wanted`;
 resources in bulk and normalizes the record again.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field

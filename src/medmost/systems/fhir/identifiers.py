@@ -1,7 +1,5 @@
 """Identifier systems of RuCore and N3.Health, and the selection of a resource's current identifier."""
 
-from __future__ import annotations
-
 from medmost.domain.record import Doc
 from medmost.systems.adapter.definition.language import SystemFile
 from medmost.systems.fhir.datatypes import by_preference, elements

@@ -1,7 +1,5 @@
 """Join the small pages of a list of reports, so that the searches for their parts use every connection."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncGenerator, AsyncIterator
 from dataclasses import dataclass, field, replace

@@ -6,8 +6,6 @@ starts a new search from the last timestamp, which is also a durable checkpoint.
 cannot make progress, and those pages are read again until they contain nothing new.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Callable
 from dataclasses import dataclass
 from datetime import datetime, timedelta

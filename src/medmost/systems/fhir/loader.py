@@ -3,8 +3,6 @@
 A server may reject a whole search because of one match. The lookups are then repeated one by one.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Collection, Mapping
 from functools import partial

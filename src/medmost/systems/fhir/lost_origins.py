@@ -4,8 +4,6 @@ Here, Encounters and Patients count as origins too. The facts about each origin 
 membership index that include only themselves.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Callable, Collection, Iterable
 from typing import Literal

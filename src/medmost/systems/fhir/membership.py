@@ -3,8 +3,6 @@
 It also schedules rechecks: later reads of the Observations that are waiting for their report.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Collection, Iterable, Mapping
 from datetime import datetime, timedelta
 from functools import partial

@@ -4,8 +4,6 @@ A clinic's own Appointment may name its Schedule only through its Slot, and may 
 the patient. The destination is therefore taken from the normalized forms.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from dataclasses import replace
 from typing import NamedTuple

@@ -4,8 +4,6 @@ A patient can be merged, and an origin's restriction outlives the origin. If a c
 origin besides those in the outline, the membership index has a row that says so.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Iterable
 

@@ -4,8 +4,6 @@ It distinguishes resources that the server has stopped returning from those that
 about Slots and visits expire when no booking can overlap them any more.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Collection, Mapping
 from datetime import UTC, datetime

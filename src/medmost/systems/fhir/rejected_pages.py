@@ -4,8 +4,6 @@ The page is assembled from ever smaller ranges, by `_offset`. An entry is skippe
 another resource of the type, the witness, can be listed. The next verification pass tries it again.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from datetime import datetime, timedelta
 

@@ -1,7 +1,5 @@
 """Find the visits whose Slots a schedule edit has removed. A new Slot at their time only appears free."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress

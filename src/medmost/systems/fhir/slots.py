@@ -4,8 +4,6 @@ A Slot that changes by a request of its own is marked as `UNCONFIRMED` before it
 mark is a durable record of the intent, from which `finish` completes the work after any interruption.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Mapping
 from contextlib import suppress
 from datetime import timedelta

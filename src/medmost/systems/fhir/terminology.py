@@ -1,7 +1,5 @@
 """Resolve FHIR codings through the Ministry of Health's dictionaries. A code is a system and a value."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field

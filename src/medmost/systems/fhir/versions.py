@@ -4,8 +4,6 @@ A counter is used as it is. Otherwise, the version is the time of the change in 
 consists of several resources always uses the time of the latest change to any of them.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from datetime import datetime, timedelta

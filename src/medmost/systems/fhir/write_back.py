@@ -4,8 +4,6 @@ The mapping edits the normalized form, which contains derived values and lacks s
 differences are applied to the server's resource, so nothing else is added or lost.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

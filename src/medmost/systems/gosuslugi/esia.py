@@ -1,7 +1,5 @@
 """Obtain the organization's access token from ЕСИА, using its API key and electronic signature."""
 
-from __future__ import annotations
-
 import base64
 from typing import Any
 

@@ -4,8 +4,6 @@
 download can be blocked, so the last good archive is stored, and further certificates can be configured.
 """
 
-from __future__ import annotations
-
 import io
 import lzma
 import re

@@ -4,8 +4,6 @@ The portal adds each event that it receives to the request's history, which conf
 ID is derived from the history row, so resending an event is idempotent.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Awaitable, Callable, Sequence
 from datetime import UTC, datetime

@@ -4,8 +4,6 @@ The flow uses `/aas/oauth2/v2/ac` and `/v3/te` with the organization's raw signa
 PKCE. The tokens are used immediately and then discarded. They are never stored.
 """
 
-from __future__ import annotations
-
 import base64
 import hashlib
 import re

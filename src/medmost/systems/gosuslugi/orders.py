@@ -6,8 +6,6 @@ channel, new history rows are written through the exchange API, one call per row
 model of the API.
 """
 
-from __future__ import annotations
-
 import asyncio
 from datetime import datetime
 from typing import TYPE_CHECKING, Any, Final

@@ -4,8 +4,6 @@ As СМЭВ requires, signatures cover a normalized form of the XML that does no
 line breaks.
 """
 
-from __future__ import annotations
-
 import asyncio
 import base64
 from datetime import datetime

@@ -1,7 +1,5 @@
 """The Gosuslugi `System`, which combines the exchange API with request details from the order API."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Sequence
 from typing import TYPE_CHECKING, Any
 

@@ -1,7 +1,5 @@
 """Validate the signatures and claims of ЕСИА tokens."""
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import binascii

@@ -1,7 +1,5 @@
 """The default HTTP transport, based on aiohttp."""
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import ssl

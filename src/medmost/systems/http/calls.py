@@ -1,7 +1,5 @@
 """A request to a system and its response."""
 
-from __future__ import annotations
-
 import codecs
 from collections.abc import Mapping
 from typing import Any, Protocol

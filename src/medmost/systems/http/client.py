@@ -1,7 +1,5 @@
 """The HTTP client for one system, with authentication, rate limits, deadlines and error mapping."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import math

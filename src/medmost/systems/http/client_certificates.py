@@ -1,7 +1,5 @@
 """Client certificates for mutual TLS. A chain and a key are PEM text."""
 
-from __future__ import annotations
-
 import ssl
 from datetime import UTC, datetime
 from functools import cache

@@ -1,7 +1,5 @@
 """A helper for task-local values, such as the purpose of the current task's requests."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from contextvars import ContextVar

@@ -4,8 +4,6 @@ During maintenance, a reverse proxy responds with 403, 404 or 405 on some or all
 nothing about the requested record, so the request is retried.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable
 from contextlib import AbstractContextManager

@@ -4,8 +4,6 @@ They finish a few at a time, in order. If all advanced together, none would fini
 their first responses would be outdated by then.
 """
 
-from __future__ import annotations
-
 from functools import partial
 from itertools import islice
 from typing import Final

@@ -1,7 +1,5 @@
 """Diagnose connection failures that an administrator can fix: certificate, TLS and proxy errors."""
 
-from __future__ import annotations
-
 import re
 import ssl
 

@@ -1,7 +1,5 @@
 """Turns for the calls of history, which are spread over the minute (rule: order-of-work)."""
 
-from __future__ import annotations
-
 import asyncio
 import math
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator

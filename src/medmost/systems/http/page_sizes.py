@@ -1,7 +1,5 @@
 """The page sizes of the lists whose pages have timed out (rule: ask-for-less)."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass

@@ -4,8 +4,6 @@ JSON parsers reject or load a document as a whole. This filter makes a page pars
 records and the position of the next page can be read. It does not buffer more than one record limit.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Decide whether and when a failed request is sent again (rule: repeat-the-request)."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable
 from contextlib import AbstractContextManager

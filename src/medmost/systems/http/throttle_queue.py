@@ -1,7 +1,5 @@
 """The queue in which requests wait while their system is throttled (rules: ask-for-less, order-of-work)."""
 
-from __future__ import annotations
-
 import asyncio
 import math
 from collections.abc import Callable

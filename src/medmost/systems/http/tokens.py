@@ -1,7 +1,5 @@
 """Access token management. Tokens are renewed before they expire, one at a time, and stored encrypted."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable
 from datetime import UTC, datetime

@@ -3,8 +3,6 @@
 It is implemented by `aiohttp_transport`. Tests and the simulation provide their own implementations.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Protocol
 

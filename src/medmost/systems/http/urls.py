@@ -1,7 +1,5 @@
 """Helpers for encoding parts of URLs."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from urllib.parse import quote
 

@@ -1,7 +1,5 @@
 """Load certificates and private keys in the formats that certificate authorities and tools produce."""
 
-from __future__ import annotations
-
 import base64
 import binascii
 import codecs

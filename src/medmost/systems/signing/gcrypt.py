@@ -3,8 +3,6 @@
 `ctypes` releases the GIL during a call, so hashing in a thread does not block the event loop.
 """
 
-from __future__ import annotations
-
 import ctypes
 import ctypes.util
 from contextlib import ExitStack

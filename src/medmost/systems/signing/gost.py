@@ -5,8 +5,6 @@ only about 100 kB per second, so `medmost check` reports its use. This module ha
 never signs.
 """
 
-from __future__ import annotations
-
 from typing import ClassVar
 
 from asn1crypto import core

@@ -5,8 +5,6 @@ HSM). OpenSSL with the GOST engine is for simulators and development only. Keys 
 in-memory files, never on the command line or in a temporary file on disk.
 """
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import hashlib

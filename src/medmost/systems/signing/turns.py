@@ -4,8 +4,6 @@ A token signs one message at a time, and calls that have started cannot be overt
 therefore admitted only as far as the signer has just shown that it can finish them soon.
 """
 
-from __future__ import annotations
-
 import asyncio
 import math
 import time

@@ -1,7 +1,5 @@
 """An HTTP client for SOAP services."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 

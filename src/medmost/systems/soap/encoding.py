@@ -1,7 +1,5 @@
 """Undo the HTTP encodings of a SOAP message: gzip, MTOM (`multipart/related`) and the charset."""
 
-from __future__ import annotations
-
 import codecs
 import re
 import zlib

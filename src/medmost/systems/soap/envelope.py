@@ -4,8 +4,6 @@ Outgoing messages are Jinja2 templates in `systems/templates/`. A file of the sa
 configuration directory overrides the built-in one, so a message's structure can be fixed without a release.
 """
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import hashlib

@@ -1,7 +1,5 @@
 """Classify the failures that all SOAP services share. Each client handles only its service's error codes."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from datetime import UTC, datetime
 from typing import Final

@@ -4,8 +4,6 @@ The body must be signed with a certificate that the settings trust. Only some ve
 timestamp and the addresses, so these are optional, but every signed element must be valid.
 """
 
-from __future__ import annotations
-
 import base64
 import hashlib
 from collections.abc import Callable, Sequence

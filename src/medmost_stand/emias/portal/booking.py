@@ -4,8 +4,6 @@ Every request identifies the patient by `omsNumber` and `birthDate`. Writes are 
 rules as all other writes.
 """
 
-from __future__ import annotations
-
 import secrets
 from collections import Counter
 from dataclasses import dataclass

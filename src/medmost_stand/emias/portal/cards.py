@@ -3,8 +3,6 @@
 Users can open their own record and the records of their children.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from typing import Any
 

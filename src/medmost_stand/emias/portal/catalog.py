@@ -4,8 +4,6 @@ The IDs fit in 64 bits and are stable for the lifetime of a record. Their length
 digits for `availableResourceId`, 9 for `complexResourceId`, and 12 for `referralId` and `appointmentId`.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Callable, Iterator
 from typing import Any

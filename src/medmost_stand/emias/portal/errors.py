@@ -1,7 +1,5 @@
 """Portal errors. EMIAS does not publish its error codes, so those with the SIM_ prefix are invented."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import orjson

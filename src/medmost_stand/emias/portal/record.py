@@ -8,8 +8,6 @@ that describes normal and abnormal values in text. `/api/2/document` omits `docu
 a document is requested.
 """
 
-from __future__ import annotations
-
 import html
 from collections.abc import Callable, Mapping
 from datetime import datetime, timedelta

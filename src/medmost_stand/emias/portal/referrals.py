@@ -5,8 +5,6 @@ half of the patients have a referral to another doctor and half have one to a di
 world contains both types.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 

@@ -4,8 +4,6 @@ The real portal serves several versions of a method at the same time, and the si
 have been observed. Errors are returned as an error object with HTTP status 400 or 401.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

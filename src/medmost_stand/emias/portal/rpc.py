@@ -4,8 +4,6 @@ The quirks of the real API are reproduced. The method is read from the body, not
 HTTP status 200. An empty list of doctors is `{}` instead of `[]`. Any string is a valid `id`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from typing import Any
 

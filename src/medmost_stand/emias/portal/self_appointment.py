@@ -1,7 +1,5 @@
 """Booking on lk.emias.mos.ru, where the patient reserves a slot, reports complaints and then confirms."""
 
-from __future__ import annotations
-
 import secrets
 from collections.abc import Callable
 from typing import Any

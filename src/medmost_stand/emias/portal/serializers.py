@@ -1,7 +1,5 @@
 """Serialization of doctors, schedules, appointments and referrals for the portal."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from datetime import date, datetime, timedelta
 from typing import Any

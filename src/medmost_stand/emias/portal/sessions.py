@@ -4,8 +4,6 @@ The login page accepts the simulator's test accounts (`/stand/people`). Portal t
 exchange API.
 """
 
-from __future__ import annotations
-
 import html
 import secrets
 from collections.abc import Callable, Mapping

@@ -1,7 +1,5 @@
 """Specialty codes of the booking API, which differ from those in the Ministry of Health dictionaries."""
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Iterable
 from typing import Any

@@ -1,7 +1,5 @@
 """Admin API under `/stand/esia` for ESIA settings and client registration (tests, loopback only)."""
 
-from __future__ import annotations
-
 from dataclasses import asdict, fields, replace
 from typing import Any, get_args
 

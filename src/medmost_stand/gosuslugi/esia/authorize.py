@@ -5,8 +5,6 @@ authorization code. Errors are sent to the redirect URI only if that URI is regi
 Otherwise, the user gets an error page.
 """
 
-from __future__ import annotations
-
 import re
 import secrets
 from collections.abc import Iterator, Mapping

@@ -1,7 +1,5 @@
 """Assembly of the ESIA components from the state of the simulated portal."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from aiohttp import web

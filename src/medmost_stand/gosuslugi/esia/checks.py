@@ -4,8 +4,6 @@ The endpoints validate in this order: client, parameters, scope, timestamp, redi
 signature.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import datetime
 from urllib.parse import unquote

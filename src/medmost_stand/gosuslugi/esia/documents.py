@@ -1,7 +1,5 @@
 """A person's documents in ESIA, and the scope that grants access to each document type."""
 
-from __future__ import annotations
-
 from datetime import date
 
 from medmost_stand.data.schema import Body

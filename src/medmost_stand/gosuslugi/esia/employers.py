@@ -4,8 +4,6 @@ In the simulator's model, some adults with a verified account work at one of the
 of those are the head of their clinic.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from datetime import date
 

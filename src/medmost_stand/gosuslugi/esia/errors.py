@@ -3,8 +3,6 @@
 The English text of ESIA-007014 comes from recorded responses. The other texts use the wording of RFC 6749.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 

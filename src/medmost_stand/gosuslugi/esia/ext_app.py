@@ -1,7 +1,5 @@
 """ESIA access tokens for an organization's system, issued for an API key and a digital signature."""
 
-from __future__ import annotations
-
 import orjson
 from aiohttp import web
 

@@ -1,7 +1,5 @@
 """ESIA login state: pending requests, authorization codes, refresh tokens, consents and sessions."""
 
-from __future__ import annotations
-
 import secrets
 import uuid
 from collections import OrderedDict

@@ -4,8 +4,6 @@ The certificates are published at `/public/esia.zip`. A GOST token has a raw 64-
 `header.payload`.
 """
 
-from __future__ import annotations
-
 import io
 import zipfile
 from datetime import UTC, datetime, timedelta

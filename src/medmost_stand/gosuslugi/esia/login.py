@@ -3,8 +3,6 @@
 The pages are the simulator's own design.
 """
 
-from __future__ import annotations
-
 import hmac
 from typing import Any
 from urllib.parse import urlsplit

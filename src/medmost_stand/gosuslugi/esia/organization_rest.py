@@ -3,8 +3,6 @@
 It is available to an organization's employees and to systems that have scopes for the organization.
 """
 
-from __future__ import annotations
-
 import orjson
 from aiohttp import web
 

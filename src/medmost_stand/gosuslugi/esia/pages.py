@@ -3,8 +3,6 @@
 The pages are in Russian and use a simple layout that works on a phone.
 """
 
-from __future__ import annotations
-
 from functools import cache
 from pathlib import Path
 

@@ -4,8 +4,6 @@ ESIA does not publish its consent types or their actions, purposes and scopes. T
 the simulator's own, except for the documented names of APIPGU.
 """
 
-from __future__ import annotations
-
 import base64
 from dataclasses import dataclass
 from typing import Any

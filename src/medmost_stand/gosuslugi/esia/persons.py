@@ -4,8 +4,6 @@ Names, birth dates, SNILS, phone numbers and policies come from the generated wo
 and similar data are derived from the person's ID, so they do not change after a restart.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Mapping, Sequence
 from datetime import date

@@ -4,8 +4,6 @@ The portal is an ordinary client. It has no certificate from an accredited autho
 with an ECDSA key that is generated at startup.
 """
 
-from __future__ import annotations
-
 import uuid
 from collections.abc import Mapping
 from urllib.parse import urlencode

@@ -1,7 +1,5 @@
 """The ESIA REST API for personal data, `/rs/prns/…`."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from datetime import date

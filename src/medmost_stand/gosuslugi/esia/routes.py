@@ -1,7 +1,5 @@
 """The route table of the ESIA endpoints."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from medmost_stand.gosuslugi.esia.build import Esia

@@ -1,7 +1,5 @@
 """The ESIA scopes, their descriptions on the consent page, and the parsing of scope parameters."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 

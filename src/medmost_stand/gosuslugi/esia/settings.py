@@ -1,7 +1,5 @@
 """ESIA settings that can be changed at run time with `PUT /stand/esia`."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from medmost_stand.gosuslugi.esia.errors import EsiaError

@@ -4,8 +4,6 @@ The endpoint issues tokens for an authorization code, a refresh token or client 
 credentials are used after a consent has changed, and for organization scopes.
 """
 
-from __future__ import annotations
-
 import hashlib
 import secrets
 import uuid

@@ -6,8 +6,6 @@ The account's pages use these steps. A script can also book and cancel without s
     DELETE /stand/fer/bookings/{id}
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Final

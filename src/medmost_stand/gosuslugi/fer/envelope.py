@@ -1,7 +1,5 @@
 """Parse and build SOAP 1.1 messages. The parser does not resolve entities or load DTDs."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any

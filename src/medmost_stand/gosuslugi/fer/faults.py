@@ -12,8 +12,6 @@
 - `count`: The number of actions to affect (1 by default).
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import deque
 from typing import Annotated, Final, Literal

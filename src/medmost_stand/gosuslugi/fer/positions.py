@@ -1,7 +1,5 @@
 """The job positions of the simulated doctors. The hub identifies a position only by its НСИ code."""
 
-from __future__ import annotations
-
 import csv
 
 POSITIONS_CSV = """\

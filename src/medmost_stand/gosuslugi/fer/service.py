@@ -1,7 +1,5 @@
 """The КУ ФЭР endpoint: one URL for all methods, and a WSDL that lists them."""
 
-from __future__ import annotations
-
 from aiohttp import web
 
 from medmost_stand.data.rejection import RequestRejected

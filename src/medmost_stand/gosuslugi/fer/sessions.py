@@ -1,7 +1,5 @@
 """Booking sessions. A session associates a `Session_ID` with a patient until it expires."""
 
-from __future__ import annotations
-
 import uuid
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """The hub's validation of the responses from a clinic's system, in version 2 of the protocol."""
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

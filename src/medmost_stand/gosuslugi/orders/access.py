@@ -5,8 +5,6 @@ the system submitted and to the department's orders. The latter is an assumption
 real department receives orders through СМЭВ.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 
 from aiohttp import web

@@ -5,8 +5,6 @@ business XML file (any other name). If the service requires signatures, each fil
 in `NAME.sig`.
 """
 
-from __future__ import annotations
-
 import io
 import zipfile
 from dataclasses import dataclass

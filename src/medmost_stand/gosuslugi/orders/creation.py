@@ -3,8 +3,6 @@
 A draft has the fields that are common to the two orders recorded from the real service.
 """
 
-from __future__ import annotations
-
 import re
 import uuid
 from collections.abc import Callable

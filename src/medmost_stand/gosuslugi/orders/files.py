@@ -1,7 +1,5 @@
 """Storage of order files, and the file entries that an order lists with their download links."""
 
-from __future__ import annotations
-
 import base64
 import mimetypes
 

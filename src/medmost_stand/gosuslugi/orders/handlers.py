@@ -1,7 +1,5 @@
 """Handlers that simulate the real order API, `/api/gusmev/…`. Submission is in `push.py`."""
 
-from __future__ import annotations
-
 import re
 import uuid
 from datetime import datetime

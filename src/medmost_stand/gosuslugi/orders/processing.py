@@ -5,8 +5,6 @@ department continues to 1→3, 1→4 or 24. The `delay` setting is the duration 
 all steps immediately.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Order submission, with the archive in one request (`push`) or in chunks (`push/chunked`)."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 import orjson

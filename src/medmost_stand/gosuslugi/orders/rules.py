@@ -1,7 +1,5 @@
 """Business rules for the portal's orders: submission, cancellation and status history."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from datetime import datetime

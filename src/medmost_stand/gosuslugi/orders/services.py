@@ -4,8 +4,6 @@ The health department's services come from the generated world. The others are e
 the specification: who can apply, whether documents must be signed, and whether a system can submit orders.
 """
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """Order API error codes, and the settings that can be changed at run time with `PUT /stand/orders`."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Any
 

@@ -4,8 +4,6 @@ A citizen's changes go through `UserWriter` and the same validation as every oth
 rejected, the page shows the rejection's message.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 from urllib.parse import urlencode

@@ -1,7 +1,5 @@
 """The clinics, doctors and free slots that the portal offers for booking, based on its copy of EMIAS data."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from dataclasses import dataclass
 from datetime import datetime

@@ -1,7 +1,5 @@
 """Data for the citizen's pages on the portal: policies, visits, results, vaccinations and orders."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from dataclasses import dataclass
 from datetime import datetime

@@ -1,7 +1,5 @@
 """Login and logout for the portal's pages, using the ESIA authorization code flow like any other client."""
 
-from __future__ import annotations
-
 import hmac
 import uuid
 from urllib.parse import quote, unquote, urlencode

@@ -1,7 +1,5 @@
 """The route table of the citizen's personal account on the portal, including login and logout."""
 
-from __future__ import annotations
-
 from medmost_stand.gosuslugi.portal.account import HOME, Cabinet
 from medmost_stand.gosuslugi.portal.login import CALLBACK, LOGGED_OUT, LOGIN, PortalAuth
 from medmost_stand.server.api import Route

@@ -1,7 +1,5 @@
 """The rules that РЭМД and the portal take from the dictionary of editions (11.1520)."""
 
-from __future__ import annotations
-
 from datetime import datetime
 from functools import cache
 

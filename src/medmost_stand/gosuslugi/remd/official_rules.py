@@ -4,8 +4,6 @@ The user supplies the rules in a directory. Each edition consists of `NUMBER/CDA
 distributed by the ministry's reference data portal (НСИ).
 """
 
-from __future__ import annotations
-
 import re
 from functools import cached_property
 from pathlib import Path

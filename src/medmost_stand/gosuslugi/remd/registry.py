@@ -4,8 +4,6 @@ It accepts a document's registration card, fetches the file from the client and 
 callback. The real element names are unconfirmed. Only some of the real checks are implemented.
 """
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import contextlib

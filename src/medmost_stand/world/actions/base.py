@@ -3,8 +3,6 @@
 An action is one request, which the system accepts or rejects under its normal rules.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from datetime import datetime
 from random import Random

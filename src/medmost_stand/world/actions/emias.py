@@ -6,8 +6,6 @@ older than `RECENT_DAYS` or were booked by a doctor. Invalid requests are final.
 slots.
 """
 
-from __future__ import annotations
-
 from datetime import date, datetime, time, timedelta
 
 from medmost_stand.world import care, orders, people, wire

@@ -5,8 +5,6 @@ which are identified as follows. Conflicting and invalid policies have no phone 
 will reject was not booked by its patient. Foreign slots are closed.
 """
 
-from __future__ import annotations
-
 from medmost_stand.world import people, wire
 from medmost_stand.world.actions.base import (
     CANCEL_REASONS,

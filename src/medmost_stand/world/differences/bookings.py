@@ -1,7 +1,5 @@
 """Planted differences in visits and requests, the two collections that are synchronized both ways."""
 
-from __future__ import annotations
-
 from datetime import date, timedelta
 from itertools import islice
 

@@ -1,7 +1,5 @@
 """Planted differences in results and vaccinations, which are synchronized only from EMIAS to Gosuslugi."""
 
-from __future__ import annotations
-
 from datetime import date, timedelta
 from decimal import Decimal
 from random import Random

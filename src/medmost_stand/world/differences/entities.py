@@ -1,7 +1,5 @@
 """Builders for entities that are in sync, exist in one system only, or need exactly one write to sync."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable
 from datetime import date, datetime, time, timedelta

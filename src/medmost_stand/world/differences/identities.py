@@ -7,8 +7,6 @@ policy number. A world with ambiguous traps also has a name that one system stor
 equivalent but fails an exact comparison.
 """
 
-from __future__ import annotations
-
 import unicodedata
 from collections.abc import Callable
 from dataclasses import dataclass, field

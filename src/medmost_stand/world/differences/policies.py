@@ -1,7 +1,5 @@
 """Planted differences in policies."""
 
-from __future__ import annotations
-
 from datetime import date, timedelta
 from random import Random
 

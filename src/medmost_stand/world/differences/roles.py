@@ -4,8 +4,6 @@ A role determines whether the citizen's policy is in one system only, differs or
 citizen can have clinical records.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from random import Random
 

@@ -1,7 +1,5 @@
 """Planted differences in organizations, schedules and slots, which are synchronized only from EMIAS."""
 
-from __future__ import annotations
-
 from datetime import date, datetime, time, timedelta
 from random import Random
 

@@ -1,7 +1,5 @@
 """On the demo's data, every page gives the same figure for the same quantity."""
 
-from __future__ import annotations
-
 import argparse
 import re
 from collections import Counter

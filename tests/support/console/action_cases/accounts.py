@@ -1,7 +1,5 @@
 """Users, their own credentials, and notifications."""
 
-from __future__ import annotations
-
 from base64 import b32decode
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import AbstractAsyncContextManager, asynccontextmanager

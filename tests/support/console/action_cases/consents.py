@@ -1,7 +1,5 @@
 """Paper consents, uploaded lists and the citizen's own forms."""
 
-from __future__ import annotations
-
 from contextlib import AbstractAsyncContextManager
 from functools import partial
 from typing import Any

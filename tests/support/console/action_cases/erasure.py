@@ -1,7 +1,5 @@
 """The erasure of a patient."""
 
-from __future__ import annotations
-
 from support.console.actions import Case, Click
 from support.console.server import ConsoleEnv, policy
 

@@ -1,7 +1,5 @@
 """The POST routes that are not actions."""
 
-from __future__ import annotations
-
 from support.console.actions import Case
 
 CASES: list[Case] = []

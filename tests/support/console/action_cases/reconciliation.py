@@ -1,7 +1,5 @@
 """Audits and double entry."""
 
-from __future__ import annotations
-
 from medmost.domain.record import Side
 from medmost.features.reconciliation.runs import store as runs
 from support.console.actions import Case, Click

@@ -1,7 +1,5 @@
 """Conflicts, bulk actions, safety stops and failed deliveries."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from functools import partial
 

@@ -1,7 +1,5 @@
 """Stages, mappings, clinics, pauses, limits and migrations."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from functools import partial
 from typing import Any

@@ -1,7 +1,5 @@
 """Tasks, held records, citizens' reports, suspended links and signatures."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from functools import partial
 from typing import Any

@@ -1,7 +1,5 @@
 """Tests for distinguishing values cleared by users from values dropped by a system."""
 
-from __future__ import annotations
-
 import pytest
 
 from medmost.mapping.drift.cleared_fields import WINDOW_SECONDS, ClearedCounts

@@ -1,7 +1,5 @@
 """Tests that a changed value type is reported unless the mapping allows text in a numeric field."""
 
-from __future__ import annotations
-
 from medmost.domain.record import Side
 from medmost.mapping import load_mappings
 from medmost.mapping.drift.classify import classify_types

@@ -1,7 +1,5 @@
 """Tests for detecting the values that a record has lost and the paths to which they have moved."""
 
-from __future__ import annotations
-
 import copy
 from collections.abc import Callable
 from typing import Any

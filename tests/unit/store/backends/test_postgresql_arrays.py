@@ -1,7 +1,5 @@
 """Packing a whole column produces the same bytes as the driver's per-value dumpers."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

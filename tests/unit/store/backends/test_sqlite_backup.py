@@ -1,7 +1,5 @@
 """An SQLite backup does not block writes, and a backup that reports success exists and opens."""
 
-from __future__ import annotations
-
 import asyncio
 import sqlite3
 import threading

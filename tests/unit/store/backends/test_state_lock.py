@@ -1,7 +1,5 @@
 """The service waits for a command's lock, and the error for any other lock explains the cause."""
 
-from __future__ import annotations
-
 import asyncio
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Journal verification detects changed, deleted, inserted, reordered and truncated entries."""
 
-from __future__ import annotations
-
 import json
 import sqlite3
 from collections.abc import Callable, Iterator

@@ -1,7 +1,5 @@
 """Several workers count the failures of one route."""
 
-from __future__ import annotations
-
 import asyncio
 from functools import partial
 

@@ -1,7 +1,5 @@
 """Records are read individually after linking, and an unconfirmed create still identifies its patient."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

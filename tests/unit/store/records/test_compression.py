@@ -1,7 +1,5 @@
 """Bodies are compressed with stored dictionaries from the mappings, and every row stays readable."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import msgspec

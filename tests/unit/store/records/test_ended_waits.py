@@ -1,7 +1,5 @@
 """Waiting deliveries are released in batches, so that other writes can run in between."""
 
-from __future__ import annotations
-
 from collections import Counter
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """The age of the oldest due delivery counts only deliveries that a worker should have sent."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """An out-of-date pair is cached as last saved, and the cache is used only while the database matches."""
 
-from __future__ import annotations
-
 from medmost.store.records.pairs import PairRow
 from medmost.sync.pairs.context import PendingPairCache
 from medmost.sync.pairs.replan import replan

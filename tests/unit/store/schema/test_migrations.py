@@ -1,7 +1,5 @@
 """The migrations produce the declared tables and preserve existing data."""
 
-from __future__ import annotations
-
 import sqlite3
 from contextlib import closing
 from pathlib import Path

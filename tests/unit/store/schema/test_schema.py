@@ -1,7 +1,5 @@
 """Database schema upgrades: revision checks, migrations and the backup before an upgrade."""
 
-from __future__ import annotations
-
 import sqlite3
 import subprocess
 import sys

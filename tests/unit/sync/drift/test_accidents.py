@@ -1,7 +1,5 @@
 """A database accident at the clinic changes no copy, and its guards end with it (rule: guards-end)."""
 
-from __future__ import annotations
-
 from contextlib import asynccontextmanager
 from copy import deepcopy
 from datetime import UTC, datetime, timedelta

@@ -1,7 +1,5 @@
 """Other clinics neither hide nor share an accident (rules: evidence-by-clinic, holds-by-clinic)."""
 
-from __future__ import annotations
-
 from contextlib import asynccontextmanager
 from copy import deepcopy
 from unittest.mock import Mock

@@ -1,7 +1,5 @@
 """Tests for schema drift: only the affected field is held, and a mapping patch restores synchronization."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

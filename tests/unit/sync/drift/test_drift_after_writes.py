@@ -1,7 +1,5 @@
 """Tests for fields that a system omits after a write, and for changes deferred until a hold ends."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """Sampling for a missing field survives unreadable records, restarts and other workers."""
 
-from __future__ import annotations
-
 import pytest
 
 from medmost.domain.errors import Transient, Unusable

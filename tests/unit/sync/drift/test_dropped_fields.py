@@ -1,7 +1,5 @@
 """Tests for a clinic that drops an identifying field from every saved record, more often than users would."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any

@@ -3,8 +3,6 @@
 Other writes can run between batches, and the release resumes after a restart.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

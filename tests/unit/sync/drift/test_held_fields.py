@@ -1,7 +1,5 @@
 """Fields that are held after schema drift: recording a finding, retaining values and ending the hold."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Iterator
 from pathlib import Path

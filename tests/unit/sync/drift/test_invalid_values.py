@@ -1,7 +1,5 @@
 """Tests that pages show an invalid value only to users who are allowed to see values."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import AsyncIterator
 

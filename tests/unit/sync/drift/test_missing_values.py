@@ -1,7 +1,5 @@
 """A missing value is a suspicion, which other records decide (rule: missing-is-suspected)."""
 
-from __future__ import annotations
-
 import msgspec
 import pytest
 

@@ -1,7 +1,5 @@
 """Tests for a system release that changes its read and write schema while writes are pending."""
 
-from __future__ import annotations
-
 import copy
 from collections.abc import Iterator
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """Tests that a vanished field is not cleared in the other system, however few records have it."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """A recent successful call replaces a health check, and workers share the incidents of their checks."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from types import SimpleNamespace
 from unittest.mock import AsyncMock, patch

@@ -1,7 +1,5 @@
 """Past slots and records beyond the history horizon are not migrated, audited or retained."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """A large purge neither delays the periodic checks nor waits for them."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

@@ -3,8 +3,6 @@
 See rule: own-clock-prolongs-nothing.
 """
 
-from __future__ import annotations
-
 import asyncio
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """A new database needs none of the passes that convert the data of an earlier release."""
 
-from __future__ import annotations
-
 from benchmarks.city.installation import installed
 from benchmarks.city.population import DAY, Population
 

@@ -1,7 +1,5 @@
 """No quick read overtakes the policies, because a number can pass to another person."""
 
-from __future__ import annotations
-
 import asyncio
 
 from simulation.lasting_installation import PATIENTS, installation

@@ -1,7 +1,5 @@
 """A sentence that mentions HIV withdraws a copy, unless its clinic repeats it and nobody has confirmed it."""
 
-from __future__ import annotations
-
 import pytest
 
 from medmost.dispatch import run

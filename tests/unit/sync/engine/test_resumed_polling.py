@@ -1,7 +1,5 @@
 """After a restore, polling continues from the stored cursors (rule: resume-from-cursors)."""
 
-from __future__ import annotations
-
 import pytest
 
 from medmost.domain.errors import Transient

@@ -1,7 +1,5 @@
 """Polling schedule, polling leases, staleness alerts and maintenance windows."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager

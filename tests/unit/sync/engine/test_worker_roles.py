@@ -1,7 +1,5 @@
 """Multiple processes: the available roles, the jobs of each role, and that SQLite is never shared."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import suppress
 from pathlib import Path

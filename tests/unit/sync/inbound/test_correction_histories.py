@@ -1,7 +1,5 @@
 """Generated histories of one result. Every change arrives, and only changed findings are marked."""
 
-from __future__ import annotations
-
 import random
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta

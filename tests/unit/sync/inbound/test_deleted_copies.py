@@ -1,7 +1,5 @@
 """A tombstone is attributed to the citizen only if medmost's unconfirmed write cannot have preceded it."""
 
-from __future__ import annotations
-
 import pytest
 
 from medmost.domain.record import Observation, Sent, Side, SideState

@@ -1,7 +1,5 @@
 """A clinic API that takes its key and all data as forms, and returns all changes in one response."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """Ingesting a page of records: what counts as a change, and which patient it belongs to."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any

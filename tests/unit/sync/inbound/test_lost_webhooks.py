@@ -1,7 +1,5 @@
 """Polls that keep finding changes which no webhook announced cause a warning, and nothing else does."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from datetime import UTC, datetime, timedelta
 from itertools import count

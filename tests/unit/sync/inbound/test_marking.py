@@ -1,7 +1,5 @@
 """Critical values, specimens and corrections are marked, and new wording is not a correction."""
 
-from __future__ import annotations
-
 import re
 from functools import partial
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The fast path for new records produces the same result as the general path."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from random import Random
 from typing import Any

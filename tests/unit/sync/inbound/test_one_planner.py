@@ -1,7 +1,5 @@
 """New records are planned by `replan`, like all others."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Unchanged records in a list are not all mapped, but schema drift in them is still detected."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from pathlib import Path

@@ -1,7 +1,5 @@
 """A webhook only identifies a record, and a known version is not read again (rule: notice-says-where)."""
 
-from __future__ import annotations
-
 import asyncio
 from datetime import UTC, datetime
 from pathlib import Path

@@ -1,7 +1,5 @@
 """A known record refers to another patient: when that is a correction, and its effect on both pairs."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any

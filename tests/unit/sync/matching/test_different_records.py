@@ -1,7 +1,5 @@
 """Records with an incomplete key are no duplicates if their details differ."""
 
-from __future__ import annotations
-
 import pytest
 
 from medmost.domain import duplicates

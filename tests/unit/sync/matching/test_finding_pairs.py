@@ -1,7 +1,5 @@
 """Tests for matching a newly reported record to a pair (rule: one-pair-per-record)."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from datetime import UTC, datetime
 from pathlib import Path

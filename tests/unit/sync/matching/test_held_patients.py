@@ -1,7 +1,5 @@
 """Records quarantined for a wrong patient: reported once, and released only by a correct version."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from functools import partial
 from pathlib import Path

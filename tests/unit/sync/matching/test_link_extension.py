@@ -1,7 +1,5 @@
 """Additional policies of a linked person: when the link extends to them, and when review is required."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import msgspec

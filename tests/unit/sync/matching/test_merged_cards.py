@@ -1,7 +1,5 @@
 """A merge of two cards ends the review of a duplicate only if nothing can be lost by that."""
 
-from __future__ import annotations
-
 import msgspec
 import pytest
 

@@ -3,8 +3,6 @@
 The link extends to the new policy, or an operator is asked to decide. No records are left behind.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from pathlib import Path

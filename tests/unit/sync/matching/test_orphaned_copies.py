@@ -1,7 +1,5 @@
 """Records that medmost created before its database was rebuilt, and whose pairs it no longer has."""
 
-from __future__ import annotations
-
 import msgspec
 import pytest
 

@@ -1,7 +1,5 @@
 """The patient guard: which records belong to another patient, and which writes are allowed."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import msgspec

@@ -1,7 +1,5 @@
 """Pure transitions of a pair whose record turns out to belong to another patient."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """A clinic corrects a record's patient: the copy is deleted and created again for the correct patient."""
 
-from __future__ import annotations
-
 from functools import partial
 from pathlib import Path
 from types import SimpleNamespace

@@ -1,7 +1,5 @@
 """A copy follows its own source record through erasures, reused IDs, merged cards and duplicates."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from functools import partial
 from pathlib import Path

@@ -1,7 +1,5 @@
 """A record that got a new copy after medmost's backup finds that copy, whichever record is read first."""
 
-from __future__ import annotations
-
 import shutil
 from functools import partial
 from itertools import permutations

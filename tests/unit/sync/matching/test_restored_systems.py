@@ -1,7 +1,5 @@
 """A system that is restored from a backup reuses version numbers and IDs (rule: restored-system)."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from datetime import timedelta
 from functools import partial

@@ -1,7 +1,5 @@
 """A restore of Gosuslugi brings back a replaced booking, whose slot the patient's other visit now has."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from functools import partial
 from pathlib import Path

@@ -1,7 +1,5 @@
 """A second booking of a visit's time is a duplicate, unless the first still shows the previous time."""
 
-from __future__ import annotations
-
 import pytest
 
 from medmost.domain.record import Side

@@ -1,7 +1,5 @@
 """The effect of each request result on its pair and delivery, committed manually to a real database."""
 
-from __future__ import annotations
-
 import dataclasses
 from collections.abc import Iterator
 from datetime import UTC, datetime, timedelta

@@ -1,7 +1,5 @@
 """Which due deliveries are claimed, and which wait without an attempt."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from datetime import UTC, datetime
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The limits that the settings give each deliverer."""
 
-from __future__ import annotations
-
 from benchmarks.city.installation import installed
 from benchmarks.city.population import DAY, Population
 

@@ -1,7 +1,5 @@
 """A record waits until the consent covers its recipient and its data type (rule: consent-covers-record)."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from functools import partial

@@ -1,7 +1,5 @@
 """A first create is sent without a search only if the target cannot have the record."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any

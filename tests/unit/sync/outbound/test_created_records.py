@@ -1,7 +1,5 @@
 """A record that medmost created for a pair belongs to it, even if another record was adopted meanwhile."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from pathlib import Path
 from typing import Any

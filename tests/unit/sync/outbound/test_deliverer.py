@@ -1,7 +1,5 @@
 """The delivery loop of one side processes every response, whenever it arrives."""
 
-from __future__ import annotations
-
 import asyncio
 from functools import partial
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Decisions of the delivery loop: who owns a found record, when to claim and when to continue."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from pathlib import Path

@@ -3,8 +3,6 @@
 See rule: one-request-at-a-time.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter
 from pathlib import Path

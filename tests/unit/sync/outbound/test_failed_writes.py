@@ -1,7 +1,5 @@
 """A write that fails with a server error is retried, and staff can read the server's explanation."""
 
-from __future__ import annotations
-
 from contextlib import closing
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Gosuslugi never keeps showing an appointment that the clinic does not have (rule: booking-is-true)."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from pathlib import Path
 

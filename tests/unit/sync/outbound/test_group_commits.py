@@ -1,7 +1,5 @@
 """Results are committed in groups while the queue is full. The clock is virtual."""
 
-from __future__ import annotations
-
 import asyncio
 from itertools import count
 from random import Random

@@ -1,7 +1,5 @@
 """The cost of a record does not depend on the length of its patient's history."""
 
-from __future__ import annotations
-
 import asyncio
 from pathlib import Path
 from typing import Any

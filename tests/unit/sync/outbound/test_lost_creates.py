@@ -3,8 +3,6 @@
 A single run waits until the outcome is known.
 """
 
-from __future__ import annotations
-
 import asyncio
 from pathlib import Path
 

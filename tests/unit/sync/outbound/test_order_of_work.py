@@ -1,7 +1,5 @@
 """Retractions and bookings are sent first, then current changes, then history, newest first."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from datetime import UTC, datetime, timedelta
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Tests that the rejection of an outdated write does not affect the current record."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

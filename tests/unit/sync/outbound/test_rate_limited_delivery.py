@@ -1,7 +1,5 @@
 """Under a rate limit, writes stay in batches, and history leaves calls for current changes."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from datetime import UTC, datetime

@@ -1,7 +1,5 @@
 """The checks of a record that is read before a write, for changes that its version does not show."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

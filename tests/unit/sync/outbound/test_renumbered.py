@@ -1,7 +1,5 @@
 """A change to a record under a previous policy number is written with the current number."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from pathlib import Path
 

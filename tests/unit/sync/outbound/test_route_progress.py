@@ -1,7 +1,5 @@
 """Which successes excuse a failing write."""
 
-from __future__ import annotations
-
 import sqlite3
 from contextlib import closing
 from types import SimpleNamespace

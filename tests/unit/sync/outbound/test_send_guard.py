@@ -1,7 +1,5 @@
 """A write that the rate limit has delayed is checked again (rule: checked-after-waiting)."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Send slots: a slot never waits for a commit, and a hanging kind does not block others."""
 
-from __future__ import annotations
-
 import asyncio
 from pathlib import Path
 from typing import Any

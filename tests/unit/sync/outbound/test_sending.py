@@ -1,7 +1,5 @@
 """One request to a system: the calls that it makes and the result that it reports."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 from types import SimpleNamespace
 from typing import Any

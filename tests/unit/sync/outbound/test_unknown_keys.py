@@ -1,7 +1,5 @@
 """A record with an unreadable key causes searches only while it exists (rule: look-before-repeat)."""
 
-from __future__ import annotations
-
 from importlib import import_module
 from pathlib import Path
 from unittest.mock import AsyncMock

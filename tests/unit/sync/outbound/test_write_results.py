@@ -1,7 +1,5 @@
 """A record with the stored version counts as a write's result only if something shows that it is."""
 
-from __future__ import annotations
-
 from types import SimpleNamespace
 
 import pytest

@@ -1,7 +1,5 @@
 """A booking that the clinic accepts for another doctor or time is undone and shown as rejected."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 
 import msgspec

@@ -1,7 +1,5 @@
 """An applicant without a link is not ignored, and the clinic learns who has applied."""
 
-from __future__ import annotations
-
 from contextlib import AsyncExitStack
 from datetime import UTC, datetime
 from functools import partial

@@ -1,7 +1,5 @@
 """Each request from the portal reaches the clinic or is declined with a reason (rule: clinic-decides)."""
 
-from __future__ import annotations
-
 from importlib import import_module
 
 import msgspec

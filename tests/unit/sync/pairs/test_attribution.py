@@ -1,7 +1,5 @@
 """A record belongs to the person whom its card described, whatever the clinic and operators do later."""
 
-from __future__ import annotations
-
 import pytest
 
 from medmost.domain.errors import Fatal

@@ -1,7 +1,5 @@
 """The portal and the clinic agree on an appointment even while it is blocked (rule: booking-is-true)."""
 
-from __future__ import annotations
-
 from datetime import datetime
 
 import pytest

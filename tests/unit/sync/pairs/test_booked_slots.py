@@ -3,8 +3,6 @@
 The clock is set before the date of the sample slot, because past slots are not synchronized.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

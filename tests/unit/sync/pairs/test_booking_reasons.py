@@ -1,7 +1,5 @@
 """An upcoming booking never disappears without a reason, and a late request is declined."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 
 import pytest

@@ -1,7 +1,5 @@
 """A canceled result shows no values, conclusion or link (rule: canceled-shows-no-values)."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Iterator
 from contextlib import contextmanager
 from functools import partial

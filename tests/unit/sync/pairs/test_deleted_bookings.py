@@ -1,7 +1,5 @@
 """The copy of a deleted booking keeps nothing that may describe another patient."""
 
-from __future__ import annotations
-
 import pytest
 
 from medmost.domain.appointments import answers

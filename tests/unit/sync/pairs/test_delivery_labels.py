@@ -1,7 +1,5 @@
 """The rank of a delivery, and the labels by which safety stops and reports select it."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 from types import SimpleNamespace
 

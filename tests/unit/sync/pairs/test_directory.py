@@ -1,7 +1,5 @@
 """A clinic that was closed or removed does not block its history."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """An erasure leaves a patient's visits as protected as a withdrawal does."""
 
-from __future__ import annotations
-
 import pytest
 
 from medmost.domain.record import Side

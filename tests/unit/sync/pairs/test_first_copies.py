@@ -1,7 +1,5 @@
 """A clinic that is not connected gets no first copies (rule: connected-clinics-only)."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """A link stays with the person who consented, whatever happens to the policy."""
 
-from __future__ import annotations
-
 from contextlib import nullcontext
 from datetime import datetime
 from typing import Any

@@ -1,7 +1,5 @@
 """A restore of Gosuslugi loses a copy while its correction is due."""
 
-from __future__ import annotations
-
 import pytest
 
 from medmost.domain.record import Side

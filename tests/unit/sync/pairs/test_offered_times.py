@@ -1,7 +1,5 @@
 """A time is offered if and only if it can be booked, on every channel (rule: offered-is-bookable)."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta

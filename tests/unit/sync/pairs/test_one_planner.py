@@ -1,7 +1,5 @@
 """Whatever tells an operator about future writes agrees with what medmost then writes."""
 
-from __future__ import annotations
-
 import pytest
 
 from medmost.domain.record import Side

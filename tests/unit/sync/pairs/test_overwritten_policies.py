@@ -1,7 +1,5 @@
 """Records that were entered while a policy described another patient stay held after it is restored."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 from functools import partial
 

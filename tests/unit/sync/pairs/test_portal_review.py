@@ -1,7 +1,5 @@
 """A deletion or renumbering at Gosuslugi changes the clinic's record only after an operator's review."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import msgspec

@@ -1,7 +1,5 @@
 """The citizen sees the clinic's current status of a request, and operators learn if that fails."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from datetime import datetime
 

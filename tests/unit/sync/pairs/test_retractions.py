@@ -1,7 +1,5 @@
 """A block stops new data, but never leaves a wrong or outdated copy on display."""
 
-from __future__ import annotations
-
 import pytest
 
 from medmost.domain.record import BOTH, Side

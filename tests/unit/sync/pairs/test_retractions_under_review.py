@@ -1,7 +1,5 @@
 """Neither a quarantine nor an open conflict leaves a wrong copy on display (rule: retractions-pass)."""
 
-from __future__ import annotations
-
 from functools import partial
 
 import pytest

@@ -1,7 +1,5 @@
 """Records stay with their patient when policy numbers are corrected, mistyped, swapped or reused."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 from functools import partial
 

@@ -1,7 +1,5 @@
 """Which time slots become free and which must be read again, stepped manually on a real database."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """Which visits are planned by the table of appointments, and which by the ordinary merge."""
 
-from __future__ import annotations
-
 import msgspec
 import pytest
 

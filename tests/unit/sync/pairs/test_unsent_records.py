@@ -1,7 +1,5 @@
 """Counts, pages and tasks follow the channel (rule: unsent-records-are-quiet)."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager

@@ -1,7 +1,5 @@
 """Every channel follows the one decision about visibility, and follows it back if its cause is undone."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
 from dataclasses import dataclass

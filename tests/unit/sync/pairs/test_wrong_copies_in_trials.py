@@ -1,7 +1,5 @@
 """A trial or a percentage limits new data, but keeps no wrong copy on display (rule: trials-withdraw)."""
 
-from __future__ import annotations
-
 import pytest
 
 from medmost.domain.record import Side

@@ -1,7 +1,5 @@
 """A stored record that a new mapping cannot read is read again before it counts as invalid."""
 
-from __future__ import annotations
-
 import pytest
 
 from medmost.dispatch import operate

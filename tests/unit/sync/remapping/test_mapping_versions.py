@@ -3,8 +3,6 @@
 See rule: changed-rules-wait.
 """
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from typing import Any

@@ -3,8 +3,6 @@
 See rule: present-reading.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager

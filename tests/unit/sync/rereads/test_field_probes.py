@@ -1,7 +1,5 @@
 """Other records are sampled until they show whether a missing value was cleared."""
 
-from __future__ import annotations
-
 import asyncio
 from types import SimpleNamespace
 

@@ -1,7 +1,5 @@
 """A record that the clinic permanently fails to return affects no other record."""
 
-from __future__ import annotations
-
 import re
 from contextlib import asynccontextmanager
 from datetime import UTC, datetime, timedelta

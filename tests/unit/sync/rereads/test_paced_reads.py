@@ -1,7 +1,5 @@
 """Under a rate limit, old records are read once, and leave calls for current changes."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import asynccontextmanager
 

@@ -1,7 +1,5 @@
 """A record that refers to another patient is quarantined and never propagated (rule: patient-stays)."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any

@@ -1,7 +1,5 @@
 """Verification neither removes a correct copy nor vouches for a wrong one."""
 
-from __future__ import annotations
-
 import re
 from functools import partial
 from types import SimpleNamespace

@@ -1,7 +1,5 @@
 """Changes that a clinic's API does not announce reach Gosuslugi within the stated time."""
 
-from __future__ import annotations
-
 from collections import Counter
 from datetime import UTC, datetime, timedelta
 from functools import partial

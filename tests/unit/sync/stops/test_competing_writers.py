@@ -1,7 +1,5 @@
 """Two competing writers are distinguished from one writer that reverts a value (rule: two-writers)."""
 
-from __future__ import annotations
-
 from medmost.domain.kinds import Kind
 from medmost.domain.merge import PlannedWrite
 from medmost.domain.record import Pair, Side

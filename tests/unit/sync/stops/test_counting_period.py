@@ -1,7 +1,5 @@
 """Safety stops count each record once, over at least five minutes (rule: stops-count-others)."""
 
-from __future__ import annotations
-
 import pytest
 
 from medmost.domain.read_purposes import ReadPurpose

@@ -1,7 +1,5 @@
 """A safety stop holds the new copy of a moved record, but not the removal of the previous patient's copy."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """A visit waits for a time slot that another visit occupies, however long that takes."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Tests for records that are swapped, reentered or reverted (rule: swaps-make-way)."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from pathlib import Path
 from types import SimpleNamespace

@@ -1,7 +1,5 @@
 """Tests for deliveries that wait for a referenced record or a failing system, and for their timeouts."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """Tests for common API conventions that need little or no configuration."""
 
-from __future__ import annotations
-
 import base64
 from datetime import UTC, datetime
 from typing import Any

@@ -1,7 +1,5 @@
 """A list is read completely, or the cycle fails and its lower bound stays."""
 
-from __future__ import annotations
-
 from types import SimpleNamespace
 
 import pytest

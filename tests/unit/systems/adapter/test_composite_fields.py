@@ -1,7 +1,5 @@
 """Tests for values derived from several members, such as a separate date and time, or status flags."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import msgspec

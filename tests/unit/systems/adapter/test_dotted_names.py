@@ -1,7 +1,5 @@
 """The header decoder and the full decoder read every path alike, including names that contain periods."""
 
-from __future__ import annotations
-
 import msgspec
 import orjson
 from hypothesis import given

@@ -1,7 +1,5 @@
 """Tests for settings per data type: overrides, read-only kinds, per-patient lists and their traces."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from typing import Any

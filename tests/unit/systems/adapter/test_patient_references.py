@@ -1,7 +1,5 @@
 """Tests for translating between a clinic's patient IDs and policy numbers."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """A reference is not reported as unknown because the account had no access when it was listed."""
 
-from __future__ import annotations
-
 from contract.system_harness import connected
 from medmost.systems.adapter.record import ADDED
 from support.memory.unannounced_clinic import FILE, UnannouncedClinic, sample

@@ -1,7 +1,5 @@
 """Tests that a rejected list request ends only one polling cycle and that stale cursors are reset."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from datetime import UTC, datetime, timedelta

@@ -1,7 +1,5 @@
 """A system file can describe a typical REST framework accurately."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any

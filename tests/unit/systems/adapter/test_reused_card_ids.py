@@ -1,7 +1,5 @@
 """After a restore, a new patient gets a linked patient's card ID. Nobody sees the other's records."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from datetime import timedelta

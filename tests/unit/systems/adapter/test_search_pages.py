@@ -1,7 +1,5 @@
 """A search before a create reads all of its pages."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 from email.utils import format_datetime
 from urllib.parse import parse_qsl, urlencode, urlsplit

@@ -1,7 +1,5 @@
 """A reference can be identified by several values and through other references, but never by a guess."""
 
-from __future__ import annotations
-
 from urllib.parse import urlsplit
 
 import orjson

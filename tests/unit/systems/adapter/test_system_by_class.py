@@ -1,7 +1,5 @@
 """Tests for system files that name a Python class as the connector."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

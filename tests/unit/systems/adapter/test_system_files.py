@@ -1,7 +1,5 @@
 """Tests that every error in a system file is reported with its line and the allowed values."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

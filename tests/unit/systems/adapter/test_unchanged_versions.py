@@ -1,7 +1,5 @@
 """If a version is a time in whole seconds, the content shows whether an unconfirmed update was applied."""
 
-from __future__ import annotations
-
 import orjson
 import pytest
 

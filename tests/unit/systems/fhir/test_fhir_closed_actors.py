@@ -1,7 +1,5 @@
 """A doctor, room or service that no longer works stops new bookings, and nothing else."""
 
-from __future__ import annotations
-
 import pytest
 
 from medmost.domain.errors import Refused

@@ -1,7 +1,5 @@
 """A value reaches the citizen with its organism, heading, specimen and date, and in plain Russian."""
 
-from __future__ import annotations
-
 import pytest
 
 from medmost.systems.fhir.terminology import LOINC, SNOMED

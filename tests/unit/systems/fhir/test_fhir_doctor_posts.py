@@ -1,7 +1,5 @@
 """A document has the position that its doctor holds at the record's clinic."""
 
-from __future__ import annotations
-
 import re
 from html import unescape
 from types import SimpleNamespace

@@ -1,7 +1,5 @@
 """A report that keeps its earlier editions in `presentedForm`."""
 
-from __future__ import annotations
-
 import base64
 
 import pytest

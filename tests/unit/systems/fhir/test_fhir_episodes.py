@@ -1,7 +1,5 @@
 """A record inherits the restriction of its Encounter, and NOPAT on its Patient."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 
 import pytest

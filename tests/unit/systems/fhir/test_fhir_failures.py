@@ -1,7 +1,5 @@
 """A temporary failure of a FHIR server or its gateway loses no change and leaks no Slot."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from datetime import timedelta
 from pathlib import Path

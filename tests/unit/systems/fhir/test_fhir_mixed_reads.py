@@ -1,7 +1,5 @@
 """A replica returns an old report after the primary has returned its new Observation."""
 
-from __future__ import annotations
-
 import pytest
 
 from medmost.domain.record import Observation, Side, StoredVersion

@@ -1,7 +1,5 @@
 """No comment on a result is dropped silently, and none about another test or person is shown."""
 
-from __future__ import annotations
-
 import pytest
 
 from support.memory.fhir import BASE

@@ -1,7 +1,5 @@
 """A result inherits the restrictions of its orders and of the Observations that it is derived from."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The FHIR overlays cover every built-in field. An inherited EMIAS path would silently read nothing."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from medmost.files.yaml_source import YamlSource

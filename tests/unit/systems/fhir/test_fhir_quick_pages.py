@@ -1,7 +1,5 @@
 """Only a quick read omits pages of changed parts, and only those of Observations."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 
 import pytest

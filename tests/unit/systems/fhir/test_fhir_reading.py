@@ -1,7 +1,5 @@
 """Valid R4 is either read correctly or held with the path of the member that cannot be read."""
 
-from __future__ import annotations
-
 import base64
 import random
 from typing import Any

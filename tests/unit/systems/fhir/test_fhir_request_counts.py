@@ -1,7 +1,5 @@
 """The number of requests and downloads that polling and booking need on a FHIR server."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 from pathlib import Path
 

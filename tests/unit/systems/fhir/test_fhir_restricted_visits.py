@@ -1,7 +1,5 @@
 """A restricted visit is not shown, and its withdrawal is never taken for the citizen's cancellation."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

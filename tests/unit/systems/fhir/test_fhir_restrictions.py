@@ -1,7 +1,5 @@
 """A restricted record never reaches Gosuslugi, and a later restriction withdraws its copy."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """The upgrade corrects the results that release 0.10.0 has disclosed, and lists its registered documents."""
 
-from __future__ import annotations
-
 from contextlib import asynccontextmanager
 from functools import partial
 from unittest.mock import AsyncMock

@@ -1,7 +1,5 @@
 """Slots and Schedules that are entered again replace the deleted ones, and no time is booked wrongly."""
 
-from __future__ import annotations
-
 from contextlib import nullcontext
 from datetime import UTC, datetime
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Servers with a constant `versionId`, an incomplete history or a gateway that has another clock."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 
 import orjson

@@ -1,7 +1,5 @@
 """A shared specimen's defect is a finding. Any other note is hidden, and its change opens a task."""
 
-from __future__ import annotations
-
 from contextlib import asynccontextmanager
 
 import pytest

@@ -1,7 +1,5 @@
 """The log of Slots and visits follows the rules for personal data, and still prevents double bookings."""
 
-from __future__ import annotations
-
 from datetime import datetime
 
 import pytest

@@ -1,7 +1,5 @@
 """A result states the laboratory's warnings about its specimens."""
 
-from __future__ import annotations
-
 import pytest
 
 from support.memory.fhir_clinic import FhirClinic, coded, observation, patient, ref, report

@@ -1,7 +1,5 @@
 """Changes on a FHIR server reach Gosuslugi, whichever resource they affect and however the server pages."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """Codes are read with their systems, and standard FHIR has everything that a document needs."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from pathlib import Path
 

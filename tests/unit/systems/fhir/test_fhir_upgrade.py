@@ -1,7 +1,5 @@
 """Visits and results that an earlier release has delivered gain details, which is not the clinic's edit."""
 
-from __future__ import annotations
-
 from contextlib import asynccontextmanager
 
 import pytest

@@ -1,7 +1,5 @@
 """A document that a doctor has signed before the upgrade is registered without another signature."""
 
-from __future__ import annotations
-
 import pytest
 
 from medmost.domain.states import DocumentState

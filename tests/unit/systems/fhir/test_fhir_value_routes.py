@@ -1,7 +1,5 @@
 """A restriction follows a value through every report, panel and standalone result that could publish it."""
 
-from __future__ import annotations
-
 import os
 import random
 import re

@@ -1,7 +1,5 @@
 """What a verification pass and a polling cycle load from a FHIR server, and what they still find."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter
 from contextlib import asynccontextmanager

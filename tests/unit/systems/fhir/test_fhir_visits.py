@@ -1,7 +1,5 @@
 """A FHIR visit shows the doctor who sees the patient and the room, and a move reserves what it occupies."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Writes to a FHIR server change only what was edited, and a booking reserves its Slot."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from urllib.parse import parse_qsl
 

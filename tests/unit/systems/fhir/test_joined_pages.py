@@ -1,7 +1,5 @@
 """Small pages of reports are joined into groups."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 from types import SimpleNamespace
 

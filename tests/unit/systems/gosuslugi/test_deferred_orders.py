@@ -1,7 +1,5 @@
 """Tests that an order that Gosuslugi cannot return is deferred without blocking other requests."""
 
-from __future__ import annotations
-
 from typing import Any, cast
 
 import pytest

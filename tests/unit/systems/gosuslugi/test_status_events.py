@@ -1,7 +1,5 @@
 """Tests that request status events are signed, match the SMEV 3 schema and have unique IDs."""
 
-from __future__ import annotations
-
 import base64
 import hashlib
 from datetime import UTC, datetime

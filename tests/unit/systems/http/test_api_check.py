@@ -1,7 +1,5 @@
 """The on-demand health check that decides whether a bare error came from the system or from a gateway."""
 
-from __future__ import annotations
-
 from medmost.domain.errors import Transient
 from medmost.systems.http.gateway import ApiCheck
 from medmost.translation import verbatim

@@ -1,7 +1,5 @@
 """A task-local value never reaches another task."""
 
-from __future__ import annotations
-
 from contextvars import ContextVar, copy_context
 
 from medmost.systems.http.context_vars import set_temporarily

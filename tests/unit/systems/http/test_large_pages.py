@@ -1,7 +1,5 @@
 """Pages that are too large, and records that are too large or too deep, over a real HTTP connection."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
 from datetime import datetime

@@ -1,7 +1,5 @@
 """The order in which waiting requests get a system's connections."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 

@@ -1,7 +1,5 @@
 """The order in which a throttled system admits requests."""
 
-from __future__ import annotations
-
 import asyncio
 import math
 from types import SimpleNamespace

@@ -1,7 +1,5 @@
 """Libgcrypt and the fallback compute the same digests and accept OpenSSL's signatures."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The queue in front of the organization's signer."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import deque
 

@@ -1,7 +1,5 @@
 """Tests for parsing SOAP messages with any prefixes, writing both SOAP versions, and signing."""
 
-from __future__ import annotations
-
 import base64
 import hashlib
 from datetime import UTC, datetime

@@ -1,7 +1,5 @@
 """SOAP messages are read in every usual HTTP encoding, and no value makes an outgoing one ill-formed."""
 
-from __future__ import annotations
-
 import base64
 import gzip
 

@@ -1,7 +1,5 @@
 """Tests that only unmodified messages signed with a trusted certificate are accepted."""
 
-from __future__ import annotations
-
 import hashlib
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta

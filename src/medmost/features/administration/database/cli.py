@@ -1,7 +1,5 @@
 """The `medmost database` commands, which operate on the entire state database."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable
 from contextlib import closing

@@ -1,7 +1,5 @@
 """Compare a backup with the database that it replaces, and list the operators' decisions that it lacks."""
 
-from __future__ import annotations
-
 import math
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence

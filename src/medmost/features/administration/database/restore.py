@@ -1,7 +1,5 @@
 """Restore the state database from a backup."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import sqlite3

@@ -1,7 +1,5 @@
 """The request type for the backup operation."""
 
-from __future__ import annotations
-
 from medmost.operations.base import Request, operation
 from medmost.operations.rights import Right
 

@@ -1,7 +1,5 @@
 """The handler for the backup operation."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from medmost.app import App

@@ -1,7 +1,5 @@
 """Copy an SQLite state database to an empty PostgreSQL database in a single verified transaction."""
 
-from __future__ import annotations
-
 import hashlib
 import sqlite3
 from collections.abc import Callable, Iterable

@@ -1,7 +1,5 @@
 """API routes for erasing a patient's data and retrieving the certificate."""
 
-from __future__ import annotations
-
 import msgspec
 from litestar import get, post
 from litestar.params import FromPath, FromQuery, JSONBody

@@ -1,7 +1,5 @@
 """The certificate of personal data destruction, a Russian legal document with a journal extract."""
 
-from __future__ import annotations
-
 from datetime import datetime
 from typing import Any
 

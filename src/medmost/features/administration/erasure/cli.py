@@ -1,7 +1,5 @@
 """The `medmost erase` command, which destroys a patient's data on request."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Annotated
 

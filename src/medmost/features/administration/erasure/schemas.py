@@ -1,7 +1,5 @@
 """Request and response types for erasure operations."""
 
-from __future__ import annotations
-
 from typing import Annotated
 
 from msgspec import Meta, Struct

@@ -1,7 +1,5 @@
 """Finds all policy numbers that an erasure covers."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """Erase a patient's stored data and issue a certificate that includes a journal extract."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import re

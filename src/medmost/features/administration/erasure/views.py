@@ -1,7 +1,5 @@
 """The console page where a link officer erases a patient's data and obtains the certificate."""
 
-from __future__ import annotations
-
 from litestar import Response, get, post
 from litestar.params import FromPath, FromQuery
 

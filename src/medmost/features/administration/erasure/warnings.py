@@ -1,7 +1,5 @@
 """The warnings about an erasure, which the confirmation, the result page and the command share."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Printable pages that display a filtered list as a plain table."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Awaitable, Callable
 from typing import Any, Final, NamedTuple

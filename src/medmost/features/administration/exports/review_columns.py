@@ -1,7 +1,5 @@
 """The columns that make an exported review list usable without the console. They contain no field values."""
 
-from __future__ import annotations
-
 from datetime import datetime
 from functools import partial
 from typing import Any, Final

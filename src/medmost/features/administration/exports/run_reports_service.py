@@ -1,7 +1,5 @@
 """Export the report of an audit, a plan or a migration."""
 
-from __future__ import annotations
-
 import asyncio
 
 import msgspec

@@ -1,7 +1,5 @@
 """Request and response types for list exports."""
 
-from __future__ import annotations
-
 from typing import Any, Literal
 
 from msgspec import Struct

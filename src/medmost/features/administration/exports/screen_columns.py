@@ -1,7 +1,5 @@
 """Convert an export to the column names, labels and time zone of its page. Programs get the original."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from typing import Any, Final
 

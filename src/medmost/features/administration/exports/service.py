@@ -3,8 +3,6 @@
 Only the corrections can name their patients. Every export is recorded in the journal.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable
 from datetime import UTC, datetime

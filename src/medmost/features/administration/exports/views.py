@@ -1,7 +1,5 @@
 """Routes that export a list as a file, from a console form or through the API."""
 
-from __future__ import annotations
-
 import asyncio
 from functools import partial
 from typing import Annotated, Final, Literal

@@ -3,8 +3,6 @@
 An attacker who controls this machine can modify the journal, but not the checkpoints stored elsewhere.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 from collections.abc import Callable

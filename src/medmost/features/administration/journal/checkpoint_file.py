@@ -3,8 +3,6 @@
 The file is append-only, so it can be on write-protected storage (`chattr +a` or a WORM share).
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 from pathlib import Path

@@ -4,8 +4,6 @@ A checkpoint records each writer's last entry, and the start of each chain after
 It is serialized as one line of text, so it can be stored anywhere.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Iterable
 from typing import Final

@@ -1,7 +1,5 @@
 """The `medmost journal` commands, which export the journal and verify its integrity."""
 
-from __future__ import annotations
-
 import sys
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated

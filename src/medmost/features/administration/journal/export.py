@@ -8,8 +8,6 @@ An archive has the same format, but contains one month. It can be verified by it
 adjacent months, an export and external checkpoints, also after the database has deleted its entries.
 """
 
-from __future__ import annotations
-
 import os
 from collections import Counter
 from collections.abc import Container, Iterable, Iterator, Sequence

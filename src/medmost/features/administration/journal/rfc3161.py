@@ -1,7 +1,5 @@
 """RFC 3161 timestamps, with which a timestamp authority certifies that data existed at a certain time."""
 
-from __future__ import annotations
-
 import hashlib
 import secrets
 import subprocess

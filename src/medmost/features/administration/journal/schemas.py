@@ -1,7 +1,5 @@
 """Requests and responses for listing, exporting and verifying the journal."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from msgspec import Struct

@@ -1,7 +1,5 @@
 """Handlers for the `journal.*` operations."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 from collections.abc import Callable, Iterable

@@ -1,7 +1,5 @@
 """The console page on which auditors filter the journal by action, user and date, and verify it."""
 
-from __future__ import annotations
-
 from datetime import datetime, timedelta
 from typing import Any, Final
 

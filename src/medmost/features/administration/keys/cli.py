@@ -1,7 +1,5 @@
 """The `medmost key` commands, which manage the encryption keys of the state database."""
 
-from __future__ import annotations
-
 from typing import Annotated
 
 import typer

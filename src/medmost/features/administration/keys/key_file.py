@@ -1,7 +1,5 @@
 """Replace the master key file atomically, so that a valid key exists at all times."""
 
-from __future__ import annotations
-
 import base64
 import binascii
 import os

@@ -1,7 +1,5 @@
 """Requests and responses for managing encryption keys."""
 
-from __future__ import annotations
-
 from msgspec import Struct
 
 from medmost.operations.base import Request, WriteOperation, operation

@@ -1,7 +1,5 @@
 """Reload changed secrets without a restart, and warn about secrets that are due for rotation."""
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 import os

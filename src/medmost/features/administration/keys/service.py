@@ -1,7 +1,5 @@
 """Handlers for the `key.*` operations."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 from pathlib import Path

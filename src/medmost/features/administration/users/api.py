@@ -1,7 +1,5 @@
 """API endpoints for the caller's session and for user management."""
 
-from __future__ import annotations
-
 from typing import Annotated, Any, Literal
 
 import msgspec

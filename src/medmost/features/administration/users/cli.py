@@ -1,7 +1,5 @@
 """The `medmost user` commands, which manage console accounts."""
 
-from __future__ import annotations
-
 import sys
 from pathlib import Path
 from typing import Annotated

@@ -1,7 +1,5 @@
 """Pages for signing in and out, with a password, a passkey or the organization's OpenID provider."""
 
-from __future__ import annotations
-
 import math
 from typing import Any, Final
 from urllib.parse import urlencode

@@ -1,7 +1,5 @@
 """Pages on which users manage their own password, second factors and sessions."""
 
-from __future__ import annotations
-
 import re
 from typing import Any, Final
 

@@ -1,7 +1,5 @@
 """Requests and responses for managing console accounts."""
 
-from __future__ import annotations
-
 from msgspec import Struct
 
 from medmost.operations.base import Request, WriteOperation, operation

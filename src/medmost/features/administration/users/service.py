@@ -1,7 +1,5 @@
 """Handlers for the `user.*` operations. Every change to an account is recorded in the journal."""
 
-from __future__ import annotations
-
 import re
 from datetime import UTC, datetime
 

@@ -1,7 +1,5 @@
 """The console page on which administrators manage user accounts."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, Final
 

@@ -4,8 +4,6 @@
 years later exactly as the citizen read it.
 """
 
-from __future__ import annotations
-
 import hashlib
 from datetime import datetime
 from typing import Any

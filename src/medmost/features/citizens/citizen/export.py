@@ -1,7 +1,5 @@
 """The citizen's copy of their data, as the contents of a printable page and as JSON."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from datetime import UTC, datetime
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """Convert a gateway's claims to ЕСИА's format, so that one set of identity rules serves both sign-ins."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """Authenticate a citizen through an OpenID Connect gateway, which holds the keys and calls ЕСИА."""
 
-from __future__ import annotations
-
 import hashlib
 import uuid
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """A citizen's view of the records synchronized for a policy, and the reasons why some may be missing."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Final
 

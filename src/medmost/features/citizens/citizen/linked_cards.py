@@ -3,8 +3,6 @@
 Such a link is no evidence of whose card it covers: a paper consent or a mistyped number may name anyone's.
 """
 
-from __future__ import annotations
-
 from msgspec.structs import replace
 
 from medmost.domain.identity import Person, compare_with_consenter, person_of, same_person_by_identity

@@ -1,7 +1,5 @@
 """What Gosuslugi shows a citizen although it is wrong, for the warnings on their pages."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Final
 

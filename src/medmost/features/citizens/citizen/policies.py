@@ -1,7 +1,5 @@
 """The «Мои полисы» list: the policies of the logged-in citizen and their children, with their link status."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import chain
 

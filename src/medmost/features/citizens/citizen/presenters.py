@@ -1,7 +1,5 @@
 """View models for the citizen's pages, in Russian and English."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime

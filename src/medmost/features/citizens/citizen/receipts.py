@@ -1,7 +1,5 @@
 """Receipts for withdrawn consents. They remain available until the patient's data is erased."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 import msgspec

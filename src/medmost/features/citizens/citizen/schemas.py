@@ -1,7 +1,5 @@
 """Requests and responses for the operator's handling of citizens' reports."""
 
-from __future__ import annotations
-
 from typing import Annotated, Final
 
 from msgspec import Meta, Struct

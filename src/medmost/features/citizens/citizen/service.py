@@ -1,7 +1,5 @@
 """Citizen actions: log in, link policies, view, export and report records, and withdraw consent."""
 
-from __future__ import annotations
-
 import asyncio
 import hmac
 from collections.abc import Awaitable, Callable, Mapping

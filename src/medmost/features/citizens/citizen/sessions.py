@@ -5,8 +5,6 @@ after login, which prevents session fixation. It expires after 15 minutes of ina
 A restart ends all sessions, so citizens must log in again. One process must serve all of `/link`.
 """
 
-from __future__ import annotations
-
 import secrets
 import uuid
 from collections import OrderedDict, deque

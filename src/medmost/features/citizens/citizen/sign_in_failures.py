@@ -4,8 +4,6 @@ Each type of failure has a route of its own, which stalls when enough different 
 last success. A type that also occurs in a healthy installation needs more of them.
 """
 
-from __future__ import annotations
-
 import zlib
 from functools import partial
 from typing import Final, NamedTuple

@@ -4,8 +4,6 @@ A policy that ЕСИА has verified is evidence that its number is the holder's.
 number, so the account alone must then identify the patient, and a rejection must reveal nothing about a card.
 """
 
-from __future__ import annotations
-
 from typing import Final, NamedTuple
 
 import structlog

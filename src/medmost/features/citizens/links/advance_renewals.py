@@ -1,7 +1,5 @@
 """Papers whose first day is still ahead. They never create a link, and renew one only without a gap."""
 
-from __future__ import annotations
-
 from datetime import date, datetime, time, timedelta
 
 from medmost.domain.consent import has_expired, moscow_date

@@ -1,7 +1,5 @@
 """HTTP API for listing links and for creating them from paper consents."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from typing import Annotated, Any, Final
 

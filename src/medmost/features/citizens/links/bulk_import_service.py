@@ -1,7 +1,5 @@
 """Creation of links from paper consents. An invalid row does not prevent the other rows from being linked."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from functools import partial

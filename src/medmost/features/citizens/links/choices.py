@@ -1,7 +1,5 @@
 """Labels for the states of a link."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from msgspec import UnsetType

@@ -1,7 +1,5 @@
 """The `medmost link` commands, which manage the links between accounts and policies."""
 
-from __future__ import annotations
-
 import os
 import sys
 from collections.abc import Iterable

@@ -1,7 +1,5 @@
 """Parsing of a spreadsheet of paper consents into rows for the link import."""
 
-from __future__ import annotations
-
 import re
 import zlib
 from collections.abc import Iterator, Sequence

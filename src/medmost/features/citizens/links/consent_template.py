@@ -1,7 +1,5 @@
 """Loading and validation of `consent.yaml`, the editable text of the consent and of its withdrawal."""
 
-from __future__ import annotations
-
 import hashlib
 import re
 from collections.abc import Mapping

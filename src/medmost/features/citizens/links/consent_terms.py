@@ -3,8 +3,6 @@
 The consent and the withdrawal receipt use the same lists, so they cannot contradict each other.
 """
 
-from __future__ import annotations
-
 import hashlib
 import time
 from collections import Counter

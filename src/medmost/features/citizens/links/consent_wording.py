@@ -4,8 +4,6 @@ The cell is free text: a yes, the number of a paper form, or the wording itself.
 it denies, withdraws or postpones the consent, even next to a form number.
 """
 
-from __future__ import annotations
-
 import hashlib
 import re
 import unicodedata

@@ -1,7 +1,5 @@
 """Creation of one link from a paper or online consent. `first_links` creates the simple cases in bulk."""
 
-from __future__ import annotations
-
 from typing import Any, Final
 
 import msgspec

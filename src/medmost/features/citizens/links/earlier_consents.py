@@ -1,7 +1,5 @@
 """Comparison of imported rows with the patients' current and ended consents (rule: withdrawal-stays)."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any, Final
 

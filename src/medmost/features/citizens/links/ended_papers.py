@@ -1,7 +1,5 @@
 """Applies the end of a paper consent to the link that an earlier import created from the same row."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 
 from medmost.app import App

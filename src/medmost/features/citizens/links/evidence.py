@@ -1,7 +1,5 @@
 """Explains a suspended link without revealing any values."""
 
-from __future__ import annotations
-
 from medmost.domain.identity import ATTRIBUTES, Person
 from medmost.domain.record import BOTH, POLICY
 from medmost.store.records import links, pairs

@@ -4,8 +4,6 @@ A list does not say which, and an account has one link. A child's link therefore
 account turns out to be used by another person, and it moves to the child's own account when ESIA names that.
 """
 
-from __future__ import annotations
-
 import secrets
 from collections.abc import Iterable
 from typing import Any

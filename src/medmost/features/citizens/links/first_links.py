@@ -1,7 +1,5 @@
 """Set-based creation of first links. A request with a history or a similar policy needs `open_link`."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Sequence
 

@@ -1,7 +1,5 @@
 """The result of an import, and its comparison with the links as the whole list leaves them."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 

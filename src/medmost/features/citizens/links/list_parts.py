@@ -1,7 +1,5 @@
 """What the command and the console share to import a list: its division into requests, and its remarks."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from typing import TYPE_CHECKING, Any, Final
 

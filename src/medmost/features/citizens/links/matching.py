@@ -4,8 +4,6 @@ The policy number, the birth date and one more identifier must match, according 
 reasons for a mismatch must not be disclosed, because they would help an attacker guess the details.
 """
 
-from __future__ import annotations
-
 from medmost.domain.identity import IdentityVerdict, Person, person_of, same_person, same_person_by_identity
 from medmost.domain.record import POLICY, Fields, Side
 from medmost.domain.states import PairState

@@ -4,8 +4,6 @@ The link retains its ID and `consent_hash`, which identify it in the withdrawals
 restore. It also retains the replaced papers, so that none of them counts as new after a withdrawal.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from medmost.domain.consent import moscow_date

@@ -1,7 +1,5 @@
 """The dates and withdrawals that a consent list states, in a row itself or in another row of the patient."""
 
-from __future__ import annotations
-
 import unicodedata
 from collections.abc import Iterable, Iterator
 from datetime import date

@@ -1,7 +1,5 @@
 """Normalization and validation of the rows in a consent list."""
 
-from __future__ import annotations
-
 import hashlib
 from datetime import date
 from typing import Any

@@ -1,7 +1,5 @@
 """Requests and responses for creating, listing, confirming and revoking links."""
 
-from __future__ import annotations
-
 from typing import Annotated, Any, Final
 
 from msgspec import UNSET, Meta, Struct, UnsetType, field

@@ -1,7 +1,5 @@
 """Operations that list, find, confirm and revoke links."""
 
-from __future__ import annotations
-
 import asyncio
 from functools import partial
 

@@ -1,7 +1,5 @@
 """Recognizes the headers of columns that state a term, such as «Срок, лет» or «Действителен до»."""
 
-from __future__ import annotations
-
 import re
 from typing import Final, NamedTuple
 

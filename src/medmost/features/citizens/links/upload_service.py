@@ -3,8 +3,6 @@
 Both runs are background tasks. A user has one upload, which is held only in this process's memory.
 """
 
-from __future__ import annotations
-
 import asyncio
 import secrets
 from collections.abc import Awaitable, Callable

@@ -1,7 +1,5 @@
 """The console page on which a link officer previews and imports a list of consents."""
 
-from __future__ import annotations
-
 from litestar import Response, get, post
 from litestar.datastructures import UploadFile
 from litestar.response import Redirect

@@ -1,7 +1,5 @@
 """The console page on which a link officer manages links and enters paper consents."""
 
-from __future__ import annotations
-
 from typing import Any, Final
 
 from litestar import Response, get, post

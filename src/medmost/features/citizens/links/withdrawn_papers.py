@@ -1,7 +1,5 @@
 """Applies the withdrawals in a consent list to the links that the withdrawn papers have created."""
 
-from __future__ import annotations
-
 import re
 from datetime import date, datetime, time
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """JSON API endpoints for proposals. The response depends on the rights of the current user."""
 
-from __future__ import annotations
-
 from litestar import get
 from msgspec import structs
 

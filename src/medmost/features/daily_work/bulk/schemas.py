@@ -1,7 +1,5 @@
 """Requests and responses for proposing, approving, withdrawing and undoing bulk actions."""
 
-from __future__ import annotations
-
 from typing import Annotated, Any, Final, Literal
 
 from msgspec import UNSET, Meta, Struct, UnsetType, field

@@ -4,8 +4,6 @@ The items of a proposal are fixed when it is created. If an item has changed by 
 executed, it is skipped and reported in the result.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from contextlib import suppress
 from functools import partial

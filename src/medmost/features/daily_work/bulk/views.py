@@ -1,7 +1,5 @@
 """Pages for proposing, previewing, approving, withdrawing and undoing bulk actions."""
 
-from __future__ import annotations
-
 from typing import Any, Final, cast
 
 from litestar import Response, get, post

@@ -1,7 +1,5 @@
 """The `medmost clinics` commands."""
 
-from __future__ import annotations
-
 from typing import Annotated, Final
 
 import typer

@@ -1,7 +1,5 @@
 """Connect and disconnect clinics (rule: connected-clinics-only)."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Sequence
 from functools import partial

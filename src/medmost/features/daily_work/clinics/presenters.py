@@ -1,7 +1,5 @@
 """The texts and filters that the Clinics page and the command display."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable
 from datetime import UTC, datetime

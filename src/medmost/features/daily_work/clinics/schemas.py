@@ -1,7 +1,5 @@
 """The requests and responses for the activity and the connections of clinics."""
 
-from __future__ import annotations
-
 from typing import Final, Literal
 
 from msgspec import Struct, field

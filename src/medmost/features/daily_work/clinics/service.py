@@ -1,7 +1,5 @@
 """Combine each clinic's counters with its tasks, safety stops and waiting records."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from typing import Final

@@ -1,7 +1,5 @@
 """The Clinics page, and its form that connects and disconnects clinics."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Annotated, Final, Literal
 

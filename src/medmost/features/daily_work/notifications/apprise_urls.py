@@ -1,7 +1,5 @@
 """Parse Apprise URLs (https://appriseit.com)."""
 
-from __future__ import annotations
-
 import re
 from typing import Any, Final
 

@@ -1,7 +1,5 @@
 """The settings of one attempt to send a notification, and the reason why it failed."""
 
-from __future__ import annotations
-
 import logging
 import re
 from collections.abc import Iterator

@@ -3,8 +3,6 @@
 `texts.render_notification` lists the available placeholders.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from medmost.i18n.labels import NotificationText

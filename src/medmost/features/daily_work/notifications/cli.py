@@ -1,7 +1,5 @@
 """The `medmost notifications` commands."""
 
-from __future__ import annotations
-
 import typer
 from rich.text import Text
 

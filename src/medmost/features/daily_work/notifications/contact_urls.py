@@ -4,8 +4,6 @@ The settings `notices.mail`, `notices.telegram` and `notices.phone` each contain
 `{to}` in place of the recipient. Users can therefore enter an ordinary address instead of a URL.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 from urllib.parse import quote

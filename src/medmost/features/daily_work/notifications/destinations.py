@@ -5,8 +5,6 @@ host, the IP address that the host currently resolves to, and the target of any 
 configuration file are trusted, and only their redirects are validated.
 """
 
-from __future__ import annotations
-
 import ipaddress
 import socket
 import sys

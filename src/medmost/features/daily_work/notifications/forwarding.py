@@ -1,7 +1,5 @@
 """Connect the notifier to the database, which stores its state and the events from the sync engine."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 from functools import partial
 

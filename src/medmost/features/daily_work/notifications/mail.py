@@ -4,8 +4,6 @@ Apprise parses the URL and composes the message. Its own SMTP client is not used
 private CA and does not report the server's response.
 """
 
-from __future__ import annotations
-
 import base64
 import smtplib
 import ssl

@@ -3,8 +3,6 @@
 A notification is removed from the outbox when every recipient at its address has received it.
 """
 
-from __future__ import annotations
-
 import asyncio
 import re
 from collections.abc import Awaitable, Callable, Mapping, Sequence

@@ -5,8 +5,6 @@ held for the quiet period. Events in between, including flapping, produce no fur
 field hold has spread to more clinics.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Collection
 from datetime import datetime, timedelta

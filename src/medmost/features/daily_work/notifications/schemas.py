@@ -1,7 +1,5 @@
 """Requests and responses for incidents, contacts, silences and test notifications."""
 
-from __future__ import annotations
-
 from typing import Annotated, Literal
 
 from msgspec import UNSET, Meta, Struct, UnsetType, field

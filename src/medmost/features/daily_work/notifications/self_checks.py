@@ -1,7 +1,5 @@
 """Checks for certificate expiry and free disk space, which API calls do not reveal, and the heartbeat."""
 
-from __future__ import annotations
-
 from datetime import datetime
 from typing import Final
 

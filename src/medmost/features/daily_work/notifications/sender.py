@@ -1,7 +1,5 @@
 """Send notifications through Apprise. Its plugins block, so they run in a thread."""
 
-from __future__ import annotations
-
 import asyncio
 import copy
 from functools import lru_cache

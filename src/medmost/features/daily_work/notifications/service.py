@@ -1,7 +1,5 @@
 """Notification operations: open incidents, acknowledgments, contacts, silences and test notifications."""
 
-from __future__ import annotations
-
 import asyncio
 import math
 from datetime import UTC, datetime, timedelta

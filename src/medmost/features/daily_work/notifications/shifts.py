@@ -1,7 +1,5 @@
 """On-call hours: when a contact can next be notified, and what has accumulated for that moment."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable
 from datetime import UTC, datetime

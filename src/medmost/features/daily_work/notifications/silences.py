@@ -4,8 +4,6 @@ They are stored in the database, so that any process can update them and the pro
 can apply them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import datetime
 from typing import Final

@@ -1,7 +1,5 @@
 """Data types for notifications. `NotifierState` contains all the state that must survive a restart."""
 
-from __future__ import annotations
-
 from datetime import datetime
 from typing import Literal
 

@@ -1,7 +1,5 @@
 """Storage for the contacts added in the console. Contacts from the configuration are not stored here."""
 
-from __future__ import annotations
-
 from medmost.crypto.cipher import Cipher
 from medmost.store import settings
 from medmost.store.rows import put

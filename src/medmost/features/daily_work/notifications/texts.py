@@ -3,8 +3,6 @@
 Notifications contain only systems, kinds, clinics, codes, counts and times. They never contain personal data.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import datetime
 from types import MappingProxyType

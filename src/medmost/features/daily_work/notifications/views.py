@@ -1,7 +1,5 @@
 """The notifications page: open incidents, contacts, duty hours and silences."""
 
-from __future__ import annotations
-
 import secrets
 from collections.abc import Mapping
 from types import MappingProxyType

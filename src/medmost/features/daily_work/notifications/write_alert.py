@@ -1,7 +1,5 @@
 """Tell the contacts that the database accepts no writes. Other notifications wait for it, but this cannot."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 
 import msgspec

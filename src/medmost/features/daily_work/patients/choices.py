@@ -1,7 +1,5 @@
 """The reasons why a citizen does not see a record, and who can do what about each."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from msgspec.structs import replace

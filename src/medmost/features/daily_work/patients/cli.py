@@ -1,7 +1,5 @@
 """The `medmost patient` command."""
 
-from __future__ import annotations
-
 from typing import Annotated
 
 import typer

@@ -1,7 +1,5 @@
 """Measures how many of their records linked citizens can see, and why they cannot see the rest."""
 
-from __future__ import annotations
-
 from collections import Counter
 from math import ceil
 from typing import Final

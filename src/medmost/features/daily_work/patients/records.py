@@ -1,7 +1,5 @@
 """Explains whether the citizen sees each record on Gosuslugi, and why not."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from medmost.app import App

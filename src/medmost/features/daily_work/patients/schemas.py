@@ -1,7 +1,5 @@
 """Requests and responses for the patient page."""
 
-from __future__ import annotations
-
 from msgspec import Struct
 
 from medmost.features.citizens.links.schemas import PaperConsent

@@ -1,7 +1,5 @@
 """Operations that find a patient, explain their records and read them on demand."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from typing import Final

@@ -1,7 +1,5 @@
 """Queries about patients' records that read only unencrypted columns."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Final, NamedTuple
 

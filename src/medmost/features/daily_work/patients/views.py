@@ -1,7 +1,5 @@
 """The search and the patient page."""
 
-from __future__ import annotations
-
 from litestar import Response, get, post
 from litestar.response import Redirect
 

@@ -1,7 +1,5 @@
 """The JSON API endpoint that releases a safety stop."""
 
-from __future__ import annotations
-
 from typing import Annotated
 
 from litestar import Response, post

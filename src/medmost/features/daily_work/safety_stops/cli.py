@@ -1,7 +1,5 @@
 """The `medmost safety-stops` commands: list, inspect and release safety stops."""
 
-from __future__ import annotations
-
 from typing import Annotated, Final
 
 import typer

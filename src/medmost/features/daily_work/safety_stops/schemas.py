@@ -1,7 +1,5 @@
 """Requests and responses for listing, inspecting and releasing safety stops."""
 
-from __future__ import annotations
-
 from typing import Annotated, Any, Literal
 
 from msgspec import UNSET, Meta, Struct, UnsetType, field

@@ -1,7 +1,5 @@
 """Queries for the circumstances of a threshold stop: the clinics that caused it, and the writes before it."""
 
-from __future__ import annotations
-
 from typing import Final
 
 import orjson

@@ -1,7 +1,5 @@
 """Pages for listing, inspecting and releasing safety stops."""
 
-from __future__ import annotations
-
 import re
 from typing import Any, Final, Literal, cast
 

@@ -1,7 +1,5 @@
 """Operations that return the polling schedule and limits, and update them at runtime."""
 
-from __future__ import annotations
-
 import msgspec
 
 from medmost.app import App

@@ -1,7 +1,5 @@
 """The page for viewing and editing the polling schedule, limits and maintenance windows."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from types import MappingProxyType

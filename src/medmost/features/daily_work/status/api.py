@@ -1,7 +1,5 @@
 """HTTP API routes for traffic statistics and change detection."""
 
-from __future__ import annotations
-
 from typing import Annotated
 
 from litestar import get

@@ -1,7 +1,5 @@
 """Overview items for pauses and pending approvals."""
 
-from __future__ import annotations
-
 from medmost.domain.record import Side
 from medmost.features.rollout.stages import pause_store
 from medmost.features.rollout.stages.pause_store import pause_details

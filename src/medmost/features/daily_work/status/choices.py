@@ -1,7 +1,5 @@
 """Labels for the overview page and the `status` command."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from medmost.features.daily_work.tasks.causes import CAUSES

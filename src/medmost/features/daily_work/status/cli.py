@@ -1,7 +1,5 @@
 """Output of the status, synchronization results and the shift report on the command line."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Mapping
 from typing import Final

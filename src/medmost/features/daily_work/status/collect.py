@@ -1,7 +1,5 @@
 """Collect the synchronization status. It contains counts and opaque IDs, and no personal data."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Any

@@ -3,8 +3,6 @@
 The conditions are read for every page, so this module runs only a few small queries instead of the status.
 """
 
-from __future__ import annotations
-
 from functools import partial
 from typing import Final
 

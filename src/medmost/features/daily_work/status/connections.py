@@ -1,7 +1,5 @@
 """The state of each system and federal channel, for the overview and the `status` command."""
 
-from __future__ import annotations
-
 import msgspec
 
 from medmost.domain.routes import SERVICES, RouteName

@@ -1,7 +1,5 @@
 """Overview items for the changes that do not arrive although their system responds."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from medmost.domain.rollout.stages import Stage

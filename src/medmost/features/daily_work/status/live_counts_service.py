@@ -1,7 +1,5 @@
 """Data that open console pages poll for: counts of pending items, change fingerprints and throughput."""
 
-from __future__ import annotations
-
 from collections import Counter
 from itertools import groupby
 from typing import Final

@@ -1,7 +1,5 @@
 """Read the totals of a calendar month for the shift report, and sample the figures that have no events."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Mapping
 from functools import partial

@@ -3,8 +3,6 @@
 All text and numbers are formatted here, so that the templates contain no logic.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import datetime
 from types import MappingProxyType

@@ -1,7 +1,5 @@
 """Open an incident for each stalled route, and close it again (see `domain.routes`)."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from functools import partial
 from typing import Final

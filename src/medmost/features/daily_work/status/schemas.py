@@ -1,7 +1,5 @@
 """Request and response types for the status, traffic statistics and the shift report."""
 
-from __future__ import annotations
-
 from typing import Annotated
 
 from msgspec import Meta, Struct, field, structs

@@ -1,7 +1,5 @@
 """Request handlers for reading the status and synchronizing on demand."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter
 

@@ -1,7 +1,5 @@
 """The shift report: the incidents and user actions of recent hours, or of a month with its totals."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import orjson

@@ -1,7 +1,5 @@
 """The shift report as tables of text, which the page, the command and the CSV file share."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from math import ceil
 from typing import Final, NamedTuple

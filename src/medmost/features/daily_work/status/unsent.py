@@ -1,7 +1,5 @@
 """Count the pairs that their channel never sends (rule: unsent-records-are-quiet), without decryption."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Mapping
 from typing import Final

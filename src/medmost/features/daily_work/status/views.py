@@ -1,7 +1,5 @@
 """Console pages for the overview and the shift report, and the endpoints that update open pages."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections import Counter

@@ -1,7 +1,5 @@
 """Warnings about the service itself, such as an outage or a pending approval. Records are left to tasks."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from typing import Final
 

@@ -1,7 +1,5 @@
 """The causes of tasks: who must act on each, what to do, and what to request from a clinic."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from enum import StrEnum, auto
 from typing import Any, Final, NamedTuple

@@ -1,7 +1,5 @@
 """The `medmost tasks` command."""
 
-from __future__ import annotations
-
 from functools import partial
 from typing import Annotated
 

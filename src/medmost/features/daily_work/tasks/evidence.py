@@ -1,7 +1,5 @@
 """Loads the records that a task's page or a filter of the task list displays, with their actions."""
 
-from __future__ import annotations
-
 from typing import Any, Final, NamedTuple
 
 from msgspec import to_builtins

@@ -1,7 +1,5 @@
 """Combines groups of items into one task for each party that must act, and ranks the tasks by harm."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Iterable
 from hashlib import sha256

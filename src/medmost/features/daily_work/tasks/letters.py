@@ -3,8 +3,6 @@
 Only a letter to the records' own clinic names patients and values.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Requests and responses for tasks."""
 
-from __future__ import annotations
-
 from typing import Annotated, Final, Literal
 
 from msgspec import Meta, Struct

@@ -1,7 +1,5 @@
 """Operations that list tasks and store their owners, waits and notes."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Final
 

@@ -4,8 +4,6 @@ Grouping reads an index entry for every item. The more items there are, the long
 the work per second grows neither with the held records nor with the number of open pages.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final, NamedTuple
 from weakref import WeakKeyDictionary
 

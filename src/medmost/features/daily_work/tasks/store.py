@@ -4,8 +4,6 @@ An item is one cause of one record. A wait, an owner or a note covers only the i
 and ends for an item when that item's cause ends.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Sequence
 from typing import Any, Final, NamedTuple
 

@@ -1,7 +1,5 @@
 """Names the specific problem of a task. Titles contain no record values."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
 

@@ -1,7 +1,5 @@
 """The task list, the page of one task and their forms."""
 
-from __future__ import annotations
-
 import re
 import time
 from collections.abc import Mapping

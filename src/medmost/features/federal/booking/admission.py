@@ -7,8 +7,6 @@ are also admitted no faster than their requests were seen to be served.
 The same applies while the connections to EMIAS are full of bookings that complete.
 """
 
-from __future__ import annotations
-
 import asyncio
 import math
 from collections import deque

@@ -6,8 +6,6 @@ get a timely rejection even if the database is busy or this process dies. If EMI
 state because it responded late or a request was lost, the merge reconciles it like any other difference.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Callable

@@ -1,7 +1,6 @@
 """The `fer` channel. Gosuslugi queries data through the hub, and medmost pushes only visit status changes."""
 
 # ruff: noqa: ARG002  # the hub has no search or list operations, so some arguments are unused
-from __future__ import annotations
 
 from collections.abc import AsyncIterator, Callable
 from datetime import datetime

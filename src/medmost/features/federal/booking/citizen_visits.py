@@ -1,7 +1,5 @@
 """Record visits as the citizen sees them. Each response to the hub becomes the current Gosuslugi record."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 from typing import Any, Final
 

@@ -1,7 +1,5 @@
 """The clinics that have open schedules. Listing them reads every schedule, so a city's list is cached."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterable, Mapping
 from typing import Final

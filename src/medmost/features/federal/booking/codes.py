@@ -1,7 +1,5 @@
 """The КУ ФЭР code tables for visit statuses and error messages. An installation can override them."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Final, Literal, get_args
 

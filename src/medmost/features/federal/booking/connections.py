@@ -4,8 +4,6 @@ A booking holds a connection for all of its calls. It starts immediately if a co
 it waits only as long as it can still finish, because EMIAS would create a visit for a rejected citizen.
 """
 
-from __future__ import annotations
-
 import asyncio
 import math
 from collections import Counter, deque

@@ -3,8 +3,6 @@
 The hub has a single URL per clinic. Until medmost takes over, it forwards requests to the existing service.
 """
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 import time

@@ -1,7 +1,5 @@
 """Read Gosuslugi records that exist only in the local database, as they were reported to the hub."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 
 from medmost.crypto.cipher import Cipher

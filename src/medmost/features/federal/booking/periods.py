@@ -1,7 +1,5 @@
 """Parse the period of a query from the hub."""
 
-from __future__ import annotations
-
 import re
 from datetime import date, datetime, time, timedelta
 from typing import Final

@@ -1,7 +1,5 @@
 """Where a visit takes place: its organization and doctor, and whether it has moved to another address."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterable
 from functools import cache

@@ -1,7 +1,5 @@
 """The official position of each specialty, and the patients that it serves."""
 
-from __future__ import annotations
-
 import re
 from difflib import get_close_matches
 from functools import cache

@@ -1,7 +1,5 @@
 """Parse requests and render responses for both versions of the КУ ФЭР protocol."""
 
-from __future__ import annotations
-
 from typing import Any, Final
 
 import msgspec

@@ -4,8 +4,6 @@ The details of a booking are spread over several requests: the patient, the doct
 slot. They are cached in this process for the lifetime of the session.
 """
 
-from __future__ import annotations
-
 from datetime import datetime
 from typing import Final
 

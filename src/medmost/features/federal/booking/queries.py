@@ -1,7 +1,5 @@
 """The hub's requests for clinics, positions, doctors and free slots. Each takes one read transaction."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Run booking as part of `medmost run`: the КУ ФЭР endpoint and the cleanup of abandoned calls."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from medmost.app import TEMPLATES_DIR, App, soap_client

@@ -1,7 +1,5 @@
 """Requests and responses for statistics on bookings through КУ ФЭР."""
 
-from __future__ import annotations
-
 from msgspec import Struct
 
 from medmost.operations.base import Request, operation

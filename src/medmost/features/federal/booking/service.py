@@ -1,7 +1,5 @@
 """Statistics on citizens' booking and cancellation requests."""
 
-from __future__ import annotations
-
 from datetime import datetime, timedelta
 
 from medmost.app import App

@@ -6,7 +6,6 @@ asynchronously; see `remd.callbacks`.
 """
 
 # ruff: noqa: ARG002  # РЭМД has no change feed because medmost is the only writer
-from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator, Sequence

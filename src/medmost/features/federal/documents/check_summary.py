@@ -1,7 +1,5 @@
 """Summarize rendered documents for `documents check`: rejections, violations, and values to map to codes."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Sequence
 

@@ -1,7 +1,5 @@
 """The `medmost documents` commands, for signed documents of results and vaccinations."""
 
-from __future__ import annotations
-
 import sys
 from pathlib import Path
 from typing import Annotated

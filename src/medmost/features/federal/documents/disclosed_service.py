@@ -1,7 +1,5 @@
 """Find the registered documents that disclose a withheld result. Only REMD's operator can withdraw them."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from functools import partial
 from typing import Final, NamedTuple

@@ -1,7 +1,5 @@
 """Operations that read one doctor's documents. Each runs a fixed number of statements in one transaction."""
 
-from __future__ import annotations
-
 import hashlib
 from typing import Final, Literal
 

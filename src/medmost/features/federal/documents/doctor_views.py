@@ -4,8 +4,6 @@ Every request is limited to the SNILS of the signed-in account. The page's scrip
 signatures to the same upload as a doctor does.
 """
 
-from __future__ import annotations
-
 import asyncio
 import io
 import re

@@ -1,7 +1,5 @@
 """Build the document file for a record: load the related data from the database and render a template."""
 
-from __future__ import annotations
-
 import hashlib
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Validate the documents of data types in the `shadow` stage. No document is stored, signed or sent."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Sequence
 from functools import partial

@@ -4,8 +4,6 @@
 citizens. Both facts change over time, so they are read from the loaded dictionaries.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from datetime import date, datetime
 from typing import Final

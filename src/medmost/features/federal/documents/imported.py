@@ -1,7 +1,5 @@
 """Import documents that were created and signed in EMIAS."""
 
-from __future__ import annotations
-
 import re
 
 import msgspec

@@ -1,7 +1,5 @@
 """Carry the history of a version's signatures over to the file that replaces it."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from msgspec.structs import replace

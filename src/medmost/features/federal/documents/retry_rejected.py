@@ -4,8 +4,6 @@ An error reported by РЭМД or a template can be fixed outside the record: in 
 organization or a dictionary. The rendered file then changes although the record does not.
 """
 
-from __future__ import annotations
-
 import hashlib
 from functools import partial
 from itertools import islice

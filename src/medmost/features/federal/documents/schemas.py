@@ -1,7 +1,5 @@
 """Requests and responses for the signed documents that are registered in РЭМД."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final, Literal
 

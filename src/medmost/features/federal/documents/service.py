@@ -1,7 +1,5 @@
 """Operations on signed documents: list, preview, validate and sign."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import aclosing
 from functools import partial

@@ -4,8 +4,6 @@ Verifying the signature value and the certificate chain is left to РЭМД, whi
 authorities. Hashing a large file takes time, so run these checks in a thread and outside any transaction.
 """
 
-from __future__ import annotations
-
 import base64
 import binascii
 import hashlib

@@ -4,8 +4,6 @@ The queue lists only files rendered from a record's current version, so the tran
 also removes the unsigned file from the queue. The next delivery attempt renders a new file.
 """
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 from collections.abc import Sequence

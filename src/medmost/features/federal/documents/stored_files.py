@@ -8,8 +8,6 @@
 | Is signed or registered | Its values and their codes are the same, whatever the templates are      |
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from functools import partial

@@ -1,7 +1,5 @@
 """Store the template error that holds back a data type's documents, so that any process can report it."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Read a doctor's uploaded signatures, which may be packed in ZIP archives."""
 
-from __future__ import annotations
-
 import io
 import re
 import zipfile

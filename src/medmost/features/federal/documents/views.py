@@ -1,7 +1,5 @@
 """Console pages to list documents, download a file for signing and upload the doctor's signature."""
 
-from __future__ import annotations
-
 from typing import Any, Final
 
 from litestar import Response, get, post

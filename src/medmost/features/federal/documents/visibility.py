@@ -1,7 +1,5 @@
 """Warn about documents that are registered but that citizens will not see."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from medmost.domain.record import Side

@@ -5,8 +5,6 @@ right. The files are searched only once, because no later document can have this
 This is not an upgrade step, because registered documents cannot be rewritten.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from functools import partial
 from typing import Final

@@ -1,7 +1,5 @@
 """A background job that queries ФЕРЗЛ sequentially at a limited rate. It never blocks other work."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from functools import partial

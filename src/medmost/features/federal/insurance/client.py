@@ -4,8 +4,6 @@ The official service responds synchronously. A gateway in front of it may return
 used to poll for the result (`fetch`).
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 import msgspec

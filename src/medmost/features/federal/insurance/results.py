@@ -1,7 +1,5 @@
 """Act on a ФЕРЗЛ response: reread a policy, extend a link to a new policy, or notify an operator."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from medmost.domain.insurance import (

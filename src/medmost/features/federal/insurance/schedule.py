@@ -5,8 +5,6 @@ reacts to changed policies (`sync.pairs.policy_changes`). A daily sweep finds th
 a process without ФЕРЗЛ.
 """
 
-from __future__ import annotations
-
 from typing import Final, Literal
 from uuid import uuid4
 

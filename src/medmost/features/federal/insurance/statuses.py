@@ -1,7 +1,5 @@
 """The ФЕРЗЛ status tables. An installation can override them."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Final
 

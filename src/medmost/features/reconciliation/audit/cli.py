@@ -1,7 +1,5 @@
 """The `medmost audit` command and its output."""
 
-from __future__ import annotations
-
 from collections import Counter
 from pathlib import Path
 from typing import Annotated

@@ -5,8 +5,6 @@ a difference is already waiting for an operator, and to match records that have 
 Neither the systems nor the database are modified.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from datetime import UTC, datetime
 from functools import partial

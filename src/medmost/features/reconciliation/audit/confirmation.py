@@ -4,8 +4,6 @@ A difference is confirmed only if the records still differ when they are read ag
 since the previous check. Changes that medmost is delivering or has not yet received get a short grace period.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Mapping, Sequence
 from functools import partial

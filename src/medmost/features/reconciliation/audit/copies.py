@@ -5,8 +5,6 @@ candidates. Both records of each are then read, and `domain.visibility` decides 
 The candidates also include the withdrawn copies that a restore of Gosuslugi has brought back.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Collection, Mapping, Sequence
 from copy import deepcopy

@@ -1,7 +1,5 @@
 """Record when each range of modification times was last audited, and where each rotation continues."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import UTC, datetime
 from typing import Final

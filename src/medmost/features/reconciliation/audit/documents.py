@@ -4,8 +4,6 @@ The registry should contain every document that it confirmed to medmost, and no 
 sender.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from functools import partial
 

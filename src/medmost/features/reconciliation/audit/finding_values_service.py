@@ -1,7 +1,5 @@
 """Fetch the current values of an audit finding from both systems, because reports store no values."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from functools import partial
 

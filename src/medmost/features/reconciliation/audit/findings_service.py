@@ -1,7 +1,5 @@
 """Request handlers that list the open findings of audits, and repair them without another audit."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterator, Sequence
 from contextlib import suppress

@@ -4,8 +4,6 @@ A difference is *known* if it is already waiting for an operator, for example as
 write or an invalid record.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 
 import msgspec

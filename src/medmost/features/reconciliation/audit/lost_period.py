@@ -4,8 +4,6 @@ The audit matches records by key, so it misses IDs that have been exchanged. Eve
 therefore read by its ID, and all lost ones are detached before any is matched.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterable, Sequence
 from datetime import datetime

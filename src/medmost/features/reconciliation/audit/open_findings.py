@@ -4,8 +4,6 @@ A finding with a queued write is not stored, because its record already shows th
 gets a task unless polling may still end it, or its repair would only wait for a stage.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from contextlib import suppress
 from datetime import datetime

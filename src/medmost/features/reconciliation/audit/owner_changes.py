@@ -3,8 +3,6 @@
 Reading the owner's record is polling, so it does not need `audit.repair`. Other differences stay findings.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 from functools import partial

@@ -1,7 +1,5 @@
 """Aggregation of the audits in a period, for comparison with the preceding period."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any, get_args
 

@@ -1,7 +1,5 @@
 """Export of the audit statistics for two consecutive periods as JSON, a printable page or a workbook."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """Read single records for an audit, so that one that fails does not end it."""
 
-from __future__ import annotations
-
 from functools import partial
 
 from medmost.domain.errors import MedmostError, Transient

@@ -4,8 +4,6 @@ A repair reads the affected records again and ingests them in the normal way, an
 changes. A plan does the same work in a transaction that is rolled back, so it predicts the repair exactly.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Mapping, Sequence
 from functools import partial

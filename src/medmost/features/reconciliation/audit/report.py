@@ -5,8 +5,6 @@ and no personal data. Spreadsheet cells are written as text regardless of their 
 CSV injection (OWASP).
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from datetime import datetime
 from pathlib import Path
@@ -26,7 +24,7 @@ from medmost.files.reports import ReportTable, page, workbook
 from medmost.translation import gettext as _
 
 SUFFIXES = (".json", ".html", ".xlsx")
-CATEGORIES = tuple(name for name, annotation in KindCounts.__annotations__.items() if annotation == "int")
+CATEGORIES = tuple(name for name, annotation in KindCounts.__annotations__.items() if annotation is int)
 COLUMNS = ("kind", "what", "key", "fields", "ref_gosuslugi", "ref_emias", "plan")
 SLICE_COLUMNS = ("kind", "system", "modified_since", "modified_until", "verified_at")
 RECORD_COUNT_COLUMNS = ("kind", "system", "said", "read", "held")

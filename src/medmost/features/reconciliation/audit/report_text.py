@@ -1,7 +1,5 @@
 """The labels of an audit report, in Russian and English."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final, Literal
 

@@ -1,7 +1,5 @@
 """Audit of the slots that medmost reserves separately from their visits, as on a FHIR server."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from functools import partial
 

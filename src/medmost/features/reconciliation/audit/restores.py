@@ -4,8 +4,6 @@ A new record can receive a lost record's ID and be deleted or edited before medm
 a change of the lost record, so only a person who knows the record can tell whether the change was intended.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from typing import Final
 

@@ -4,8 +4,6 @@ A rotation moves from the oldest modification times to the newest, while the lis
 share is the remaining records divided by the remaining nights, for the deadline that needs the most.
 """
 
-from __future__ import annotations
-
 import math
 from dataclasses import dataclass
 from functools import partial

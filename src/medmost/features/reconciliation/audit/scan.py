@@ -1,7 +1,5 @@
 """A full, paginated read of both systems, with both sides read concurrently."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from datetime import UTC, datetime

@@ -1,7 +1,5 @@
 """Queue the scheduled audits, and repeat those that fail for a temporary reason."""
 
-from __future__ import annotations
-
 import msgspec
 
 from medmost.config.settings import AuditSettings

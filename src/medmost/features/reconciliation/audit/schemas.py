@@ -1,7 +1,5 @@
 """The requests for audits, and their results."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from hashlib import sha256
 from typing import Annotated, Any, Final, Literal, get_args

@@ -4,8 +4,6 @@ Digests of records that need no consent are cached between audits, so unchanged 
 Digests of personal records are deleted when the audit ends.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 from collections.abc import Callable, Sequence

@@ -1,7 +1,5 @@
 """Request handlers that run an audit, store and report its findings, and optionally repair them."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Collection
 from pathlib import Path

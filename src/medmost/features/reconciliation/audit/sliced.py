@@ -5,8 +5,6 @@ With the scope `sliced`, the slices cover every record. Small kinds, and kinds w
 ranges, are always compared in full.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Iterator, Mapping, Sequence
 from functools import partial
 from itertools import product

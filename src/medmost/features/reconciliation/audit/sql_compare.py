@@ -1,7 +1,5 @@
 """Comparison of one kind's record digests in SQL. It deliberately shares no code with the merge."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from typing import Any, Final
 

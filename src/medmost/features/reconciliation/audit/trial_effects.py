@@ -4,8 +4,6 @@ A difference only in `gate.set_aside` counts as in sync. A write that the stage 
 because a system is missing it, but it does not block the promotion that would release it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from medmost.domain.record import BOTH

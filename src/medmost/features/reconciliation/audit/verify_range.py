@@ -8,8 +8,6 @@ If the ranges cover both lists completely, each pair is listed twice. It is then
 record, and its Gosuslugi record is compared only if that differs from the stored version.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from functools import partial
 

@@ -1,7 +1,5 @@
 """Console pages for the progress, results and trend of audits and migrations."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, Final
 

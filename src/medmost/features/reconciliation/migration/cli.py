@@ -1,7 +1,5 @@
 """The `medmost migrate` command and its output."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 from typing import Annotated

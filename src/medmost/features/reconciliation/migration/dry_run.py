@@ -4,8 +4,6 @@ The plan reports the result of applying the real pairing and planning rules to e
 is written to either system or to the real database.
 """
 
-from __future__ import annotations
-
 import copy
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """The first stage of a migration: the last 90 days of patients' records, which citizens need first."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from datetime import UTC, datetime

@@ -1,7 +1,5 @@
 """Export of a migration plan as a printable page, a workbook or JSON. Keys and values are masked."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Any, Final

@@ -3,8 +3,6 @@
 The file contains only the stored report, which is the content that a manager signs off.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, Final
 

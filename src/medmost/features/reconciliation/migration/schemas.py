@@ -1,7 +1,5 @@
 """Request and response types for a migration and its dry run."""
 
-from __future__ import annotations
-
 from typing import Literal
 
 from msgspec import UNSET, Struct, UnsetType

@@ -4,8 +4,6 @@ A migration backs up the database, reads and pairs the records of both systems, 
 finishes with an audit. If it is interrupted, the next migration resumes from the point that it reached.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 from collections.abc import AsyncIterator

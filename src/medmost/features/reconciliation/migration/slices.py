@@ -5,8 +5,6 @@ therefore starts as one slice, which repeatedly gives the later half of its rema
 Patients' records in EMIAS are read in two stages: the last 90 days, and then the rest (see `recent`).
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from functools import partial
 from typing import Final

@@ -1,7 +1,5 @@
 """The count of a migration's recent deliveries."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final
 

@@ -1,7 +1,5 @@
 """HTTP API routes for requesting runs and reading their progress and results."""
 
-from __future__ import annotations
-
 from typing import Annotated, Final, Literal
 
 from litestar import Response, get, post

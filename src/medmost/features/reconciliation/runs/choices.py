@@ -1,7 +1,5 @@
 """Labels for audits, migrations and their results."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from medmost.i18n.choices import FINDINGS

@@ -1,7 +1,5 @@
 """The `medmost runs` commands, which report the progress and results of audits, plans and migrations."""
 
-from __future__ import annotations
-
 from typing import Annotated
 
 import typer

@@ -1,7 +1,5 @@
 """Tracking of a run in progress: status updates, time estimates, leadership and stall alerts."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 from collections import deque

@@ -1,7 +1,5 @@
 """Request and response types for the runs of audits, migration plans and migrations."""
 
-from __future__ import annotations
-
 from typing import Any, Literal
 
 from msgspec import UNSET, Struct, UnsetType

@@ -1,7 +1,5 @@
 """Request handlers for listing, requesting and signing off runs."""
 
-from __future__ import annotations
-
 import hashlib
 from datetime import UTC, datetime
 from typing import Any, cast, get_args

@@ -4,8 +4,6 @@ Each run is a row in the `run` table, which also holds its compressed report. A 
 references and masked keys, and never a field value of a record.
 """
 
-from __future__ import annotations
-
 import zlib
 from typing import Any, Literal
 

@@ -1,7 +1,5 @@
 """Requests and responses for assigning records to users."""
 
-from __future__ import annotations
-
 from msgspec import Struct
 
 from medmost.operations.base import Request, Short, WriteOperation, operation

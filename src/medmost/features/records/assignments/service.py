@@ -3,8 +3,6 @@
 Other users can see an assignment, and must take the record over before they make a decision about it.
 """
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 from typing import Any, Final
 

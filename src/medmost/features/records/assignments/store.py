@@ -1,7 +1,5 @@
 """Storage for record assignments."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """The `medmost conflicts` commands: list, inspect and resolve conflicts, and restore replaced values."""
 
-from __future__ import annotations
-
 from typing import Annotated
 
 import typer

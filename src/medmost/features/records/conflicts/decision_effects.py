@@ -1,7 +1,5 @@
 """The effect of a decision on a conflict. It needs only the data of a list entry."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from medmost.domain.merge import WHOLE_RECORD

@@ -1,7 +1,5 @@
 """Checks of a value that an operator enters in a conflict. A typing error often keeps the format valid."""
 
-from __future__ import annotations
-
 import re
 import unicodedata
 from collections.abc import Sequence

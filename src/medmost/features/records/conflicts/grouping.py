@@ -4,8 +4,6 @@ Similarity depends on the conflicting values, which are stored encrypted. The va
 change, so its grouping key is computed once and cached in memory.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Determine when and by whom each side of a conflict was last changed."""
 
-from __future__ import annotations
-
 from medmost.domain.merge import WHOLE_RECORD
 from medmost.domain.record import BOTH, Side, SideState
 from medmost.domain.states import Presence

@@ -1,7 +1,5 @@
 """Restore a value that a conflict decision replaced, in both systems or only in its own."""
 
-from __future__ import annotations
-
 from typing import Any, Final
 
 from medmost.app import App

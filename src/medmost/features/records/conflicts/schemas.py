@@ -1,7 +1,5 @@
 """Requests and responses for listing, displaying and resolving conflicts."""
 
-from __future__ import annotations
-
 from typing import Any, Literal
 
 from msgspec import UNSET, Struct, UnsetType

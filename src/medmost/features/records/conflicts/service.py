@@ -1,7 +1,5 @@
 """Operations that list, display and resolve conflicts, and undo decisions."""
 
-from __future__ import annotations
-
 from base64 import b64decode, b64encode
 from datetime import datetime
 from typing import Any

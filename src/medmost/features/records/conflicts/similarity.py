@@ -1,7 +1,5 @@
 """Pure functions that detect whether the two values of a conflict differ only by an obvious typo."""
 
-from __future__ import annotations
-
 import re
 from typing import Any, Final
 

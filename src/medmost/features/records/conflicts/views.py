@@ -1,7 +1,5 @@
 """The page of a conflict, its row in a task and their forms."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable
 from math import ceil

@@ -1,7 +1,5 @@
 """The JSON API endpoint that retries or drops failed deliveries."""
 
-from __future__ import annotations
-
 from typing import Annotated
 
 from litestar import post

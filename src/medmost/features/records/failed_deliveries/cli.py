@@ -1,7 +1,5 @@
 """The `medmost failed-deliveries` commands: list, retry and drop failed deliveries."""
 
-from __future__ import annotations
-
 from typing import Annotated
 
 import typer

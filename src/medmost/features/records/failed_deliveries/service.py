@@ -1,7 +1,5 @@
 """Operations that list, count, retry and drop failed deliveries."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from msgspec import UNSET

@@ -1,7 +1,5 @@
 """The form that retries or drops failed deliveries."""
 
-from __future__ import annotations
-
 from litestar import post
 from litestar.response import Redirect
 

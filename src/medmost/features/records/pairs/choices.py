@@ -1,7 +1,5 @@
 """Labels for the deliveries and errors of a record."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from medmost.i18n.labels import Choices, Label

@@ -1,7 +1,5 @@
 """The `medmost records` commands: list, inspect and release pairs."""
 
-from __future__ import annotations
-
 import sys
 from pathlib import Path
 from typing import Annotated, Final

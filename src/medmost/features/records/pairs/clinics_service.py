@@ -1,7 +1,5 @@
 """List the clinics with records that need review."""
 
-from __future__ import annotations
-
 from medmost.app import App
 from medmost.features.common.clinic_names import MAX_CLINICS, clinic_names
 from medmost.features.records.pairs.schemas import Clinic, ListClinics

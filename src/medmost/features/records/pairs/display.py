@@ -1,7 +1,5 @@
 """What Gosuslugi displays of a personal record now, and why a copy is outdated."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final
 

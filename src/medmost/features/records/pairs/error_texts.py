@@ -4,8 +4,6 @@ Console users who may view values always get the text, and commands get it with 
 error has only the system, the code and medmost's own advice.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Collects the evidence that an operator needs before accepting an identity."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from medmost.domain.attribution import INHERITED, UNKNOWN_START

@@ -1,7 +1,5 @@
 """Group invalid records by cause, with the received values and possible fixes."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Final
 

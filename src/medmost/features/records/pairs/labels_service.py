@@ -1,7 +1,5 @@
 """Build record labels: a name and a summary for users who may view values, and masked keys for others."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection
 
 from medmost.app import App

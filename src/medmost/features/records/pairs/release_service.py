@@ -4,8 +4,6 @@ A check only reads the records again, and the pair stays held if the problem sti
 decides whose record it is. Either ends only the pair's most urgent reason.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 
 from msgspec import structs

@@ -1,7 +1,5 @@
 """Find records by a policy number, a SNILS, or an identifier from a list or a remote system."""
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

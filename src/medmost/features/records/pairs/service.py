@@ -1,7 +1,5 @@
 """Operations that list, search for and display pairs."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Sequence
 from typing import Any

@@ -1,7 +1,5 @@
 """Queries for the records that suspended links or conflicts hold."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final
 

@@ -4,8 +4,6 @@ Such a pair has the state `no_consent`, like a record of a patient who never con
 an operator must act, so the review list includes it.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Sequence
 from typing import Final

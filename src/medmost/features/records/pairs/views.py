@@ -1,7 +1,5 @@
 """The pages and forms of one record."""
 
-from __future__ import annotations
-
 from litestar import Response, get, post
 from litestar.response import Redirect
 

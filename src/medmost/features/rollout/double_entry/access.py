@@ -1,7 +1,5 @@
 """Decide who may see a comparison's values. The record's present state counts, not its state at the time."""
 
-from __future__ import annotations
-
 from medmost.domain.kinds import DOUBLE_ENTRY_KINDS
 from medmost.domain.reasons import WRONG_COPY, reasons_of
 from medmost.operations.rights import Right

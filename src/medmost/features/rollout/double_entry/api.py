@@ -1,7 +1,5 @@
 """API endpoints for verdicts, pending bookings and double-entry statistics."""
 
-from __future__ import annotations
-
 from litestar import get, post
 from litestar.params import JSONBody
 

@@ -1,7 +1,5 @@
 """The operations that name patients to a clerk. Each disclosure is recorded in the journal."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from medmost.app import App

@@ -1,7 +1,5 @@
 """The `medmost entries` commands, which clerks use to review double-entry and shadow comparisons."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Annotated, Final
 

@@ -3,8 +3,6 @@
 Record keys are masked, and the workbook contains no field values.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Final, Literal
 

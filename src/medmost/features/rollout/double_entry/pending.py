@@ -3,8 +3,6 @@
 The list is derived from the pairs and not from the comparisons, so neither affects the other.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """Record clerks' verdicts on comparisons, and list the entries that users must correct."""
 
-from __future__ import annotations
-
 from typing import Any, Final
 
 from msgspec.structs import replace

@@ -1,7 +1,5 @@
 """Requests and responses for reviewing double-entry and shadow comparisons."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Annotated, Literal
 

@@ -1,7 +1,5 @@
 """Determine from a policy number whether clerks must still enter a patient's records in both systems."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from medmost.domain.kinds import DOUBLE_ENTRY_KINDS

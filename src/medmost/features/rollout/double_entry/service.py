@@ -1,7 +1,5 @@
 """Handlers for the `entries.*` operations: comparisons, verdicts, corrections and statistics."""
 
-from __future__ import annotations
-
 import asyncio
 from datetime import datetime, timedelta
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Queries for the clerk's pages."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from medmost.domain.record import Side

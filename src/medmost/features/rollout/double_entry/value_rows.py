@@ -1,7 +1,5 @@
 """The table of a comparison's values, which the console and the terminal share."""
 
-from __future__ import annotations
-
 from medmost.domain.rollout.double_entry import RECORD
 from medmost.features.rollout.double_entry.schemas import Entry
 from medmost.i18n.formatting import format_value

@@ -1,7 +1,5 @@
 """Console pages for reviewing comparisons and listing the required corrections."""
 
-from __future__ import annotations
-
 from collections import Counter
 from typing import Any, Final
 

@@ -4,8 +4,6 @@ One user proposes a change and another approves it. The change then applies in e
 records are mapped again.
 """
 
-from __future__ import annotations
-
 from typing import Final, Literal
 
 from msgspec import structs

@@ -1,7 +1,5 @@
 """The API route that closes a schema drift finding."""
 
-from __future__ import annotations
-
 from litestar import post
 
 from medmost.features.rollout.mappings.schemas import EndDrift

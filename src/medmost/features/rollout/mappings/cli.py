@@ -1,7 +1,5 @@
 """The `medmost mapping` commands, which validate, test, compare and display field mappings."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any

@@ -1,7 +1,5 @@
 """Field coverage: how well a mapping matches a sample of live records. The result contains no values."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Collection, Iterable, Sequence

@@ -1,7 +1,5 @@
 """A dry run that shows how another version of the mappings would affect the stored pairs."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Mapping as Mapped
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Terminal output for mapping differences, schema drift and crosswalks."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from msgspec import UNSET

@@ -1,7 +1,5 @@
 """Readable descriptions of mapping changes, such as «Действует до: ЕМИАС validTo → validUntil»."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Any, Final
 

@@ -1,7 +1,5 @@
 """Operations on schema drift findings, proposed overlays and unknown codes."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import msgspec

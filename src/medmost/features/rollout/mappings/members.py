@@ -1,7 +1,5 @@
 """The members of a system's records, and the mapping fields that they probably correspond to."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Mapping, Sequence
 from difflib import SequenceMatcher

@@ -1,7 +1,5 @@
 """Find fields that one system requires in a new record but the other system does not have."""
 
-from __future__ import annotations
-
 from medmost.domain.record import Side
 from medmost.mapping.compiler import KindMapping
 from medmost.mapping.language import FieldRule

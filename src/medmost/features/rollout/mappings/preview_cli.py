@@ -1,7 +1,5 @@
 """Terminal output for `medmost mapping try`: a table of fields followed by all validation errors."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import orjson

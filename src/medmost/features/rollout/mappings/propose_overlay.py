@@ -1,7 +1,5 @@
 """Generate a mapping overlay from drift findings, for a user to review and add to ``kinds/``."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 

@@ -3,8 +3,6 @@
 A keyword without a description in `MEANINGS` raises KeyError, so every keyword must be documented.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 import msgspec

@@ -1,7 +1,5 @@
 """Request and response types for viewing, testing and approving mappings, and for schema drift."""
 
-from __future__ import annotations
-
 from typing import Any, Literal
 
 from msgspec import UNSET, Struct, UnsetType

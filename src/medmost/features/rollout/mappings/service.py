@@ -1,7 +1,5 @@
 """Operations that compare, approve, display and test mapping versions."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from functools import partial
 from pathlib import Path

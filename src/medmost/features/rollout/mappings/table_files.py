@@ -1,7 +1,5 @@
 """Export the mapping tables as an HTML page or an XLSX workbook."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from pathlib import Path
 

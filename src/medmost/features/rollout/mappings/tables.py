@@ -1,7 +1,5 @@
 """Generate readable mapping tables, in Russian or English, from the files that the engine uses."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Mapping
 

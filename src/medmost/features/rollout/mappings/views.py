@@ -1,7 +1,5 @@
 """Console pages for mappings and schema drift."""
 
-from __future__ import annotations
-
 from typing import Any, Final
 
 import orjson

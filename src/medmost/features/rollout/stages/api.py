@@ -1,7 +1,5 @@
 """The HTTP API route for promotion criteria."""
 
-from __future__ import annotations
-
 from litestar import get
 from litestar.params import FromPath
 

@@ -6,8 +6,6 @@ criteria of an earlier trial, such as one after an automatic rollback, apply aga
 Releases up to 0.8.0 also rolled a kind back for unreviewed differences. Users may cancel such a trial too.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 import msgspec

@@ -1,7 +1,5 @@
 """The `medmost channel` command, which prepares a kind for a different channel to Gosuslugi."""
 
-from __future__ import annotations
-
 import typer
 
 from medmost.features.rollout.stages.schemas import ResetChannel

@@ -1,7 +1,5 @@
 """The request handler for resetting the channel that sends a kind to Gosuslugi."""
 
-from __future__ import annotations
-
 from medmost.app import App
 from medmost.features.common.service import resolve_kinds
 from medmost.features.rollout.stages.schemas import ChannelReset, ResetChannel

@@ -1,7 +1,5 @@
 """The `medmost stage` and `medmost gate` commands, which manage rollout stages and promotion criteria."""
 
-from __future__ import annotations
-
 import math
 from pathlib import Path
 from typing import Annotated, Final

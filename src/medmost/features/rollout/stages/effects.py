@@ -1,7 +1,5 @@
 """The effect of a stage change, as pages and commands show it before the change is made."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Final
 

@@ -4,8 +4,6 @@ The thresholds are recorded when a trial round starts, so a change to the settin
 round. This module collects the statistics, and `domain.rollout.criteria` does the calculations.
 """
 
-from __future__ import annotations
-
 import hashlib
 import math
 from collections.abc import Mapping

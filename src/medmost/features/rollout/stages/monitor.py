@@ -4,8 +4,6 @@ The monitor closes overdue comparisons, samples planned writes for review, and r
 stage if medmost makes too many errors.
 """
 
-from __future__ import annotations
-
 import structlog
 
 from medmost.config.settings import GateSettings

@@ -3,8 +3,6 @@
 The author, reason and end time of a pause are stored separately from the pause flag.
 """
 
-from __future__ import annotations
-
 import msgspec
 
 from medmost.domain.record import Side

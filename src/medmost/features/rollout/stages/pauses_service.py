@@ -1,7 +1,5 @@
 """Pause and resume deliveries, and end timed pauses when they expire."""
 
-from __future__ import annotations
-
 from medmost.app import App
 from medmost.domain.errors import Fatal
 from medmost.domain.record import Side

@@ -1,7 +1,5 @@
 """Request and response types for rollout stages, gates, pauses and channel resets."""
 
-from __future__ import annotations
-
 from msgspec import UNSET, Struct, UnsetType
 
 from medmost.operations.base import LocalizedText, Request, Short, WriteOperation, operation

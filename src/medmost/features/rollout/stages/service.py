@@ -1,7 +1,5 @@
 """Request handlers for rollout stages and their promotion criteria."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from functools import partial
 

@@ -6,8 +6,6 @@ Users can also cancel a trial that they started (see `cancellation`).
 A `plan_*` function validates a request and returns a `StageChange` without writing. `apply` carries it out.
 """
 
-from __future__ import annotations
-
 from typing import Literal
 
 from msgspec import Struct

@@ -1,7 +1,5 @@
 """Console pages for rollout stages, promotion criteria and pauses."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from litestar import Response, get, post

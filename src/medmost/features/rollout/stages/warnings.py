@@ -1,7 +1,5 @@
 """The warnings about a stage and its promotion criteria. They never block a change."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from typing import TYPE_CHECKING, Final
 

@@ -1,7 +1,5 @@
 """The requirements in execution order (GOST 19.301-79: «Требования к программе», «Методы»)."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping, Sequence
 
 import msgspec

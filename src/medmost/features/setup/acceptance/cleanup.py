@@ -4,8 +4,6 @@ If a create got an invalid response or none, the record is looked up by its key.
 deletion is attempted with its last known version and then with the following versions.
 """
 
-from __future__ import annotations
-
 import asyncio
 import secrets
 import time

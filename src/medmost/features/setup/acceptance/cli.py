@@ -1,7 +1,5 @@
 """The `medmost accept` command, which tests the configured systems and writes a report to sign."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Annotated
 

@@ -1,7 +1,5 @@
 """Restrict the acceptance tests to their own records, so that other records are never matched or changed."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from datetime import UTC, datetime, timedelta

@@ -1,7 +1,5 @@
 """Write the test report as printable HTML, JUnit XML and JSON."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from functools import partial
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The test functions that verify the acceptance requirements listed in `catalog`."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Awaitable, Callable
 

@@ -1,7 +1,5 @@
 """Run the acceptance tests and then delete all test records."""
 
-from __future__ import annotations
-
 import secrets
 import time
 from collections.abc import Callable, Collection, Mapping

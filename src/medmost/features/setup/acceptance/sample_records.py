@@ -3,8 +3,6 @@
 The records are fictional, easy to recognize and unique to each run.
 """
 
-from __future__ import annotations
-
 from datetime import datetime, timedelta
 from random import Random
 from typing import Any

@@ -1,7 +1,5 @@
 """The acceptance test environment: the real systems with a temporary engine and state database."""
 
-from __future__ import annotations
-
 import secrets
 import time
 from collections.abc import AsyncIterator, Mapping

@@ -1,7 +1,5 @@
 """Request and response types for the acceptance tests."""
 
-from __future__ import annotations
-
 from msgspec import Struct
 
 from medmost.operations.base import WriteOperation, operation

@@ -1,7 +1,5 @@
 """The operation that runs the acceptance tests."""
 
-from __future__ import annotations
-
 import msgspec
 
 from medmost.app import App

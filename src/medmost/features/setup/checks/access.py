@@ -1,7 +1,5 @@
 """Checks of what can fail while synchronization continues: the broker and client certificates."""
 
-from __future__ import annotations
-
 from medmost.config import Config
 from medmost.domain.errors import MedmostError, Transient
 from medmost.features.setup.checks.connectivity import CERTIFICATE_WARNING_DAYS

@@ -1,7 +1,5 @@
 """Check whether a citizen can book through КУ ФЭР, and say why the other schedules are not offered."""
 
-from __future__ import annotations
-
 import csv
 import io
 from collections import Counter

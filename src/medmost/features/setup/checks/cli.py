@@ -1,7 +1,5 @@
 """The `medmost check` command, which checks both systems and can write a report for an access application."""
 
-from __future__ import annotations
-
 from collections import Counter
 from datetime import datetime
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Checks of an adapted clinic API: unconfirmed guesses, totals and the duration of per-patient polling."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import AsyncIterator
 from contextlib import suppress

@@ -5,8 +5,6 @@ are valid for its mapping. The only write is the webhook subscription, which is 
 system is reported as a finding and never raises an exception.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections import Counter

@@ -1,7 +1,5 @@
 """Checks that the consent is complete, and that existing consents are in effect and name every recipient."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from medmost.crypto.cipher import Cipher

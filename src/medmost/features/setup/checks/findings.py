@@ -1,7 +1,5 @@
 """Check findings, each with a stable code and a message in Russian and English."""
 
-from __future__ import annotations
-
 from http import HTTPStatus
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Check that the organization's certificate belongs to the legal entity of each clinic."""
 
-from __future__ import annotations
-
 from functools import partial
 from typing import Final
 

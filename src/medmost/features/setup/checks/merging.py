@@ -1,7 +1,5 @@
 """Merge the warnings that have one cause, such as the same limitation of a system for each data type."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Report which lists get quick reads and how many requests they take, or why a list gets none."""
 
-from __future__ import annotations
-
 import math
 from contextlib import suppress
 

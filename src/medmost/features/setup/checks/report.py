@@ -3,8 +3,6 @@
 The report contains the findings and the recommended actions. It contains no secrets.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """Requests and responses for diagnostic checks."""
 
-from __future__ import annotations
-
 from typing import Any, Literal
 
 from msgspec import Struct

@@ -1,7 +1,5 @@
 """Check whether a result can be sent to РЭМД: its document is complete, and its doctor can sign it."""
 
-from __future__ import annotations
-
 from functools import partial
 from typing import Final
 

@@ -1,7 +1,5 @@
 """The operation that runs all diagnostic checks and collects their findings."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterator
 from functools import partial

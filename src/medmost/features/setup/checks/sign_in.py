@@ -1,7 +1,5 @@
 """Checks of the citizens' sign-in, which can fail while synchronization continues."""
 
-from __future__ import annotations
-
 from functools import partial
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Check whether a confirmed withdrawal or erasure would survive a PostgreSQL failover."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from medmost.app import App

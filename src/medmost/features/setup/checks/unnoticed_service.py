@@ -1,7 +1,5 @@
 """The changes that polling cannot see in each data type, and how long they can go unnoticed."""
 
-from __future__ import annotations
-
 import math
 import time
 from bisect import bisect_left

@@ -1,7 +1,5 @@
 """The systems page: connection status, diagnostic checks and pausing of writes."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 from typing import Any, Final
 

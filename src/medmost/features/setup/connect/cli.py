@@ -1,7 +1,5 @@
 """The `medmost system` commands, which validate and test a system defined by a file."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any
 

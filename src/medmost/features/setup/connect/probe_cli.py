@@ -1,7 +1,5 @@
 """Terminal output for `medmost system try`: the steps with their requests, and the field coverage."""
 
-from __future__ import annotations
-
 from rich.text import Text
 
 from medmost.features.rollout.mappings.schemas import Coverage

@@ -1,7 +1,5 @@
 """Find what a clinic's files still lack for a document and a booking, and write the lines to add."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Iterator, Sequence

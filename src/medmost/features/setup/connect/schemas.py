@@ -1,7 +1,5 @@
 """Request and response types for the system probe."""
 
-from __future__ import annotations
-
 from msgspec import Struct
 
 from medmost.domain.record import Side

@@ -1,7 +1,5 @@
 """The operation behind `medmost system try`."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from functools import partial
 from typing import Any

@@ -4,8 +4,6 @@ A server may report success while it ignores an unknown search parameter, a prec
 step therefore checks the system's behavior rather than its response status.
 """
 
-from __future__ import annotations
-
 import asyncio
 import secrets
 from collections.abc import Awaitable, Callable

@@ -1,7 +1,5 @@
 """Descriptions of the requests of `medmost system try`, without secrets and, by default, personal data."""
 
-from __future__ import annotations
-
 import base64
 import re
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """Store answers in the configuration directory, and find out which questions it already answers."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 from urllib.parse import urlsplit

@@ -5,8 +5,6 @@ simulator accepts. A production key must be created with a certified tool, so th
 Keys are passed to OpenSSL only through in-memory files.
 """
 
-from __future__ import annotations
-
 import subprocess
 import warnings
 from typing import Final

@@ -1,7 +1,5 @@
 """The `medmost access` command, which reports registration progress and prompts for missing values."""
 
-from __future__ import annotations
-
 import os
 import sys
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Edit a configuration directory. Settings are updated in place, and secrets are stored with mode 0600."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

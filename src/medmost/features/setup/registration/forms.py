@@ -1,7 +1,5 @@
 """Generate the information sheets that an administrator copies from or attaches to an application."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from medmost.config.custom_system import EMIAS, required_settings

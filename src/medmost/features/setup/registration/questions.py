@@ -4,8 +4,6 @@ A value comes from a prompt, `--set KEY=VALUE` or a TOML file. It can be a `file
 reference, so that secrets do not have to appear on the command line.
 """
 
-from __future__ import annotations
-
 import ipaddress
 import re
 import shlex

@@ -5,8 +5,6 @@ response is saved before the next request, and existing registrations are left u
 be repeated or resumed.
 """
 
-from __future__ import annotations
-
 import base64
 from collections.abc import Mapping
 from typing import Any

@@ -4,8 +4,6 @@ Progress is derived from the directory itself, so the user can stop and resume a
 are preserved, and each missing value is reported with instructions for obtaining it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 from urllib.parse import urlsplit

@@ -1,7 +1,5 @@
 """The registration checklist, with instructions for each incomplete step."""
 
-from __future__ import annotations
-
 from typing import Final
 
 import msgspec

@@ -1,7 +1,5 @@
 """The limitations that follow from a system's definition, for `medmost system check` and the docs."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from medmost.domain.kinds import BUILTIN_KINDS

@@ -1,7 +1,5 @@
 """Semantic validation of a system definition: placeholders, paths and required combinations of keywords."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Set
 from functools import cache
 from typing import Any

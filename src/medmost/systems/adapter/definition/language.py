@@ -6,7 +6,8 @@ is a condition: either a path that must have a value, or the expected values of 
 value is omitted.
 """
 
-from __future__ import annotations
+# Stored fingerprints depend on this import. Without it, msgspec would omit a stated `as: time ISO`.
+from __future__ import annotations  # noqa: TID251  # see above
 
 import re
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Loading of system definitions. A file in the configuration overrides the built-in file."""
 
-from __future__ import annotations
-
 from functools import cache
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """Resumable pagination by modification time and page number."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from datetime import datetime
 from functools import partial

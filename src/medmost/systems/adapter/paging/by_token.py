@@ -5,8 +5,6 @@ be wrong or the size parameter may limit the entire result. Unless a total or th
 cycle therefore continues with another scan: from the last timestamp of a sorted list, or with a larger size.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from dataclasses import dataclass, field
 from datetime import datetime

@@ -1,7 +1,5 @@
 """Limits and errors that apply to every kind of pagination."""
 
-from __future__ import annotations
-
 from medmost.domain.errors import MedmostError, Transient
 from medmost.domain.limits import MAX_EMPTY_PAGES
 from medmost.domain.record import Side

@@ -1,7 +1,5 @@
 """Parsing of next-page links and tokens."""
 
-from __future__ import annotations
-
 import base64
 import re
 from typing import Final

@@ -13,8 +13,6 @@ is read again from its start.
 The overlap of the next cycle covers rows that were committed late with a timestamp before the border.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Awaitable, Callable
 from datetime import datetime
 from typing import Any

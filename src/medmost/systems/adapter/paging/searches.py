@@ -1,7 +1,5 @@
 """Read every page of a search, with the paging parameters of the kind's list."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Mapping
 from typing import Any, Final
 

@@ -6,8 +6,6 @@ therefore watches for signs that the list is changing. It then starts again and 
 reading a page, it checks that the previous page still ends with the same row.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Awaitable, Callable
 from datetime import datetime

@@ -1,7 +1,5 @@
 """Reading of the deletion list, for systems whose record list omits deleted records."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from contextlib import nullcontext

@@ -5,8 +5,6 @@ declare therefore only causes a warning. A declared total fails a list that ends
 for future changes shows that the total does not depend on the filter.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Callable
 from datetime import timedelta
 

@@ -1,7 +1,5 @@
 """Deliver a report's plain-text attachments, and detect the content that cannot be delivered."""
 
-from __future__ import annotations
-
 import base64
 import re
 from datetime import datetime, timedelta

@@ -1,7 +1,5 @@
 """Classify a report as laboratory ("LAB") or diagnostic ("DIAG")."""
 
-from __future__ import annotations
-
 from medmost.domain.record import Doc
 from medmost.systems.fhir.datatypes import codes, element, elements, label
 from medmost.systems.fhir.terminology import LOINC, NSI, STUDIES, TESTS, system_name

@@ -3,8 +3,6 @@
 Only an explicit flag closes anything. The functions read raw resources, which `resolve` provides.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable
 from contextlib import suppress

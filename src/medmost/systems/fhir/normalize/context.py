@@ -4,8 +4,6 @@ Context comes only from the source's references and nesting. What all measured r
 line of the conclusion. The rest is added to the rows' names.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Iterable

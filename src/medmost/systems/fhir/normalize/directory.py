@@ -1,7 +1,5 @@
 """Normalize organizations, schedules, slots and appointments."""
 
-from __future__ import annotations
-
 from functools import partial
 
 from medmost.domain.bookable import format_periods

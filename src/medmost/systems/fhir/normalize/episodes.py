@@ -4,8 +4,6 @@ These resources change for many unrelated reasons, so they are no part of a reco
 finds a changed label by comparing the content.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 
 from medmost.domain.record import Doc

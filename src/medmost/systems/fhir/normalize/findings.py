@@ -1,7 +1,5 @@
 """Derive the findings of a report from its source, so that no wording or dictionary affects them."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from typing import Any, Final

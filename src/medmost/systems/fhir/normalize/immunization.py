@@ -1,7 +1,5 @@
 """Normalize an Immunization. Only a completed, fully potent dose counts as a vaccination."""
 
-from __future__ import annotations
-
 import re
 from datetime import date, timedelta
 from functools import lru_cache

@@ -1,7 +1,5 @@
 """Read a laboratory's notes on a report and on its specimens. Notes on a value belong to its row."""
 
-from __future__ import annotations
-
 import re
 
 from medmost.domain.findings import digest, line_digests

@@ -4,8 +4,6 @@ A row has a name, a value, a unit, two bounds and a flag. Findings that do not f
 remarks, which are appended to the report's conclusion.
 """
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple

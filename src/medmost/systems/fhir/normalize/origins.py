@@ -3,8 +3,6 @@
 A result shows nothing of its origins, but it inherits their restrictions.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from medmost.domain.placeholders import HELD

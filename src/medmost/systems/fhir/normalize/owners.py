@@ -5,8 +5,6 @@ A server's search finds only the current owners, and some servers match only rel
 form.
 """
 
-from __future__ import annotations
-
 import hashlib
 import re
 from collections.abc import Iterator

@@ -3,8 +3,6 @@
 The results are stored in the `urn:medmost:` extensions that the mappings read. A server can also set them.
 """
 
-from __future__ import annotations
-
 from medmost.domain.record import Doc
 from medmost.systems.fhir.contacts import current_name, full_name, name_parts
 from medmost.systems.fhir.datatypes import copied, element, elements, has_ended, label, period_days, string

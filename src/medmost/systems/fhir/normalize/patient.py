@@ -1,7 +1,5 @@
 """Normalize a Patient and its Coverage into one policy."""
 
-from __future__ import annotations
-
 from medmost.domain.record import Doc
 from medmost.domain.values import normalize
 from medmost.systems.fhir.contacts import current_name, keep_current_contacts, name_parts

@@ -1,7 +1,5 @@
 """Find the clinic and the room among the actors of a Schedule or an Appointment."""
 
-from __future__ import annotations
-
 from medmost.domain.record import Doc
 from medmost.systems.fhir.datatypes import copied, element, elements
 from medmost.systems.fhir.graph import Graph

@@ -1,7 +1,5 @@
 """Add the target's type and business identifier to references, so that a mapping can read them in place."""
 
-from __future__ import annotations
-
 import re
 
 from medmost.domain.record import Doc

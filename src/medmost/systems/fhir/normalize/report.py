@@ -1,7 +1,5 @@
 """Normalize a DiagnosticReport: collect its Observations into `contained`, one for each row of the result."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable
 

@@ -1,7 +1,5 @@
 """State a laboratory's warnings about the specimens of a report."""
 
-from __future__ import annotations
-
 from medmost.domain.findings import digest
 from medmost.domain.marks import AT_THE_CLINIC
 from medmost.domain.record import Doc

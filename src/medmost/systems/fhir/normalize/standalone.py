@@ -4,8 +4,6 @@ If a report includes the Observation later, this record is withdrawn permanently
 shown twice, and it does not outlive the report or its restrictions.
 """
 
-from __future__ import annotations
-
 from itertools import chain
 
 from medmost.domain.placeholders import HELD

@@ -3,8 +3,6 @@
 This affects only speed. Normalization requests whatever is still missing, and reports malformed members.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 
 from medmost.domain.record import Doc

@@ -3,8 +3,6 @@
 The mapping reads the first Practitioner and the first Location, so other doctors are removed.
 """
 
-from __future__ import annotations
-
 from medmost.domain.appointments.skipped_values import SKIPPED
 from medmost.domain.record import Doc
 from medmost.domain.values import normalize

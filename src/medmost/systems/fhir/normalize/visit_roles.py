@@ -1,7 +1,5 @@
 """Classify the role in which a Practitioner takes part in an Appointment."""
 
-from __future__ import annotations
-
 import re
 from enum import Enum, auto
 

@@ -1,7 +1,5 @@
 """Russian names of the standard codes that laboratories use for answers, absent values and specimens."""
 
-from __future__ import annotations
-
 import re
 
 from medmost.domain.record import Doc

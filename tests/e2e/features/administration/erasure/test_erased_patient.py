@@ -3,8 +3,6 @@
 The patient has records of every kind. The search decrypts stored data with every remaining key.
 """
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import json

@@ -1,7 +1,5 @@
 """Tests for verifying the journal with only an exported file and the public key."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import re

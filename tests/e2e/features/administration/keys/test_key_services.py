@@ -1,7 +1,5 @@
 """Tests for storing keys in Vault and on a PKCS #11 token, using a real Vault server and SoftHSM."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import socket

@@ -1,7 +1,5 @@
 """Tests for rotating secrets without a restart, and for warnings about old secrets."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import time

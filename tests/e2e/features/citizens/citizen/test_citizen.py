@@ -1,7 +1,5 @@
 """Tests for the citizen's page with the simulator: login, linking, withdrawal and privacy."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import AsyncIterator
 from contextlib import AbstractAsyncContextManager

@@ -1,7 +1,5 @@
 """The citizen's pages and `check` with a gateway to ESIA that fails or omits claims."""
 
-from __future__ import annotations
-
 import re
 from contextlib import asynccontextmanager
 

@@ -1,7 +1,5 @@
 """Staff learn of failures that do not stop synchronization, and of the cause of a failed startup."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

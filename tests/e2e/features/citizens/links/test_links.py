@@ -1,7 +1,5 @@
 """Tests that personal records are synchronized only while their policy is linked."""
 
-from __future__ import annotations
-
 import csv
 import os
 import re

@@ -1,7 +1,5 @@
 """`medmost tasks` and `medmost records show` use the console's words."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

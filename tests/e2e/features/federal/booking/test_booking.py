@@ -1,7 +1,5 @@
 """Tests for booking and canceling through the hub, with medmost and the simulator on real sockets."""
 
-from __future__ import annotations
-
 import asyncio
 from pathlib import Path
 

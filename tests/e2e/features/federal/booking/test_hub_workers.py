@@ -1,7 +1,5 @@
 """Tests for two workers that share a database and are killed while they serve the hub."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Bookings that release 0.9.0 stored can be canceled by either side after the upgrade."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

@@ -1,7 +1,5 @@
 """Tests for registering a signed lab result in REMD, which calls the running server back."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

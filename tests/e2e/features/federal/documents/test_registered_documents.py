@@ -4,8 +4,6 @@ A correction and a cancellation each replace the document. The simulated REMD ap
 validation rules if they are available.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from support.documents.schematron import FOLDER

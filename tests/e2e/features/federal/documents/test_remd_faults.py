@@ -1,7 +1,5 @@
 """Tests that a lab result is registered despite faults in the simulated REMD."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from support.e2e.processes import medmost, simulator_process, until

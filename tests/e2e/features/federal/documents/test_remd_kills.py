@@ -1,7 +1,5 @@
 """Tests that the latest version of each lab result is registered despite kills and REMD faults."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Tests for policy checks against the simulated FERZL: linked patients only, with deferred responses."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

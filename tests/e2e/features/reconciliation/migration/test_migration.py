@@ -1,7 +1,5 @@
 """Tests for migrations: accuracy of the plan, resuming after a crash, and sign-off."""
 
-from __future__ import annotations
-
 import random
 from datetime import datetime
 from pathlib import Path

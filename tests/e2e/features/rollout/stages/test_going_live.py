@@ -4,8 +4,6 @@ Simulated clerks make mistakes. Each run uses a new seed, which varies the patie
 moments at which the migration is killed.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Sequence
 from pathlib import Path

@@ -3,8 +3,6 @@
 Conforming systems pass, and no test data is left in them. A faulty system fails the matching requirement.
 """
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 from typing import Any

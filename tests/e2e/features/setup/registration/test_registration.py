@@ -1,7 +1,5 @@
 """Tests for `medmost access`, which guides the registration with both systems and lists the missing steps."""
 
-from __future__ import annotations
-
 import codecs
 import os
 import pty

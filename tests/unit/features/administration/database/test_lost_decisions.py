@@ -1,7 +1,5 @@
 """`medmost restore` lists the decisions that were made after the backup."""
 
-from __future__ import annotations
-
 import pytest
 
 from medmost.config import load_config

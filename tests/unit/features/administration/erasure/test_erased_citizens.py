@@ -1,7 +1,5 @@
 """An erasure removes contents, but no protection, and the citizen's appointments stay true."""
 
-from __future__ import annotations
-
 import shutil
 from contextlib import AsyncExitStack
 from datetime import datetime

@@ -1,7 +1,5 @@
 """Tests that an erased patient's data cannot be decrypted with any remaining key, even in backups."""
 
-from __future__ import annotations
-
 import base64
 import shutil
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The text of the certificate of destruction."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 
 from medmost.features.administration.erasure.certificate import ErasureCertificate, render_certificate

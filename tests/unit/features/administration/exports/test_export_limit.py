@@ -1,7 +1,5 @@
 """Tests for truncated exports, which are marked in the file for users and in the file name for programs."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

@@ -1,7 +1,5 @@
 """A file from a console page has that page's labels and time zone. The API keeps its names and offsets."""
 
-from __future__ import annotations
-
 import csv
 import io
 from pathlib import Path

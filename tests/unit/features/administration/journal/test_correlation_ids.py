@@ -1,7 +1,5 @@
 """Tests for tracing a change through the journal by its correlation ID."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Tests for verifying an exported journal with the public key and externally stored checkpoints."""
 
-from __future__ import annotations
-
 import json
 import sqlite3
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Paging through the journal returns every entry once, and reasons in it contain no policy numbers."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import orjson

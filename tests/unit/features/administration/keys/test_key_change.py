@@ -1,7 +1,5 @@
 """Tests for key rotation, which runs while medmost is running and must survive a crash at any step."""
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import shutil

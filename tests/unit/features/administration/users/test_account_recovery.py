@@ -1,7 +1,5 @@
 """A mistake with an account can be corrected from the pages."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from pathlib import Path
 

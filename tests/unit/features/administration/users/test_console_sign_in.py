@@ -1,7 +1,5 @@
 """Tests for console sign-in, session lifetime and CSRF protection."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from pathlib import Path
 

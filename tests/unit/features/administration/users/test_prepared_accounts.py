@@ -1,7 +1,5 @@
 """An administrator can limit an OpenID user to a clinic before the first sign-in."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import AsyncIterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Tests for the console's second factor: enrollment, use at sign-in, and reset after a lost phone."""
 
-from __future__ import annotations
-
 import re
 from base64 import b32decode
 from collections.abc import AsyncIterator

@@ -1,7 +1,5 @@
 """A user's clinic is set together with the role, and only an explicit request lifts the limit."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

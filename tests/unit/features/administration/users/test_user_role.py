@@ -1,7 +1,5 @@
 """Tests for the prompts of `user add`, and its default role, which is the least privileged one."""
 
-from __future__ import annotations
-
 import io
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The consent and the withdrawal receipt state what the configuration really does."""
 
-from __future__ import annotations
-
 import itertools
 import re
 from importlib import import_module

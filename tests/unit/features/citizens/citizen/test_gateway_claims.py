@@ -1,7 +1,5 @@
 """A gateway's claims give a session only if they show whom ESIA has authenticated."""
 
-from __future__ import annotations
-
 import pytest
 
 from medmost.config import load_config

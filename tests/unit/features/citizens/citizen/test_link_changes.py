@@ -3,8 +3,6 @@
 Both systems are in memory, and the ESIA login is stubbed.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field

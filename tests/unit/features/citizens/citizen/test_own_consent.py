@@ -1,7 +1,5 @@
 """A teenager's own consent replaces a parent's."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

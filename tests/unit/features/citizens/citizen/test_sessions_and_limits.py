@@ -1,7 +1,5 @@
 """Tests for the components of the citizen's page: session expiry, the login limit and ЕСИА personal data."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """The citizen's pages state what Gosuslugi shows, and their forms and banners follow the stored state."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import AsyncIterator
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """A policy number that ESIA has not verified, listed or typed, links only the citizen's own card."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

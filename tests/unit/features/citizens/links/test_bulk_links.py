@@ -1,7 +1,5 @@
 """Links and their records are processed in sets, with the same result as one by one."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

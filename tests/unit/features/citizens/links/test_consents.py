@@ -1,7 +1,5 @@
 """Tests that a link requires consent, and that placeholders for a missing consent are rejected."""
 
-from __future__ import annotations
-
 from contextlib import nullcontext
 from datetime import date
 

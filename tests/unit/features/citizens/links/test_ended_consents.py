@@ -1,7 +1,5 @@
 """Only a newer consent undoes a withdrawal or an erasure (rule: withdrawal-stays)."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from pathlib import Path
 from types import SimpleNamespace

@@ -1,7 +1,5 @@
 """A parent's account can be listed for several children, and a list's statuses fail closed."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from datetime import date
 from itertools import permutations

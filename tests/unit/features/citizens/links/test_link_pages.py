@@ -1,7 +1,5 @@
 """Tests for paginated link lists, temporary certificates and erasure in the console."""
 
-from __future__ import annotations
-
 import re
 from datetime import date
 from pathlib import Path

@@ -1,7 +1,5 @@
 """An import applies the terms that a list states, and takes the patient's age at the signing."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from datetime import UTC, datetime
 from pathlib import Path

@@ -1,7 +1,5 @@
 """A withdrawal in a list suspends the link that the withdrawn paper has created."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from pathlib import Path
 from typing import Any

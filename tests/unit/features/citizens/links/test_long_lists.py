@@ -1,7 +1,5 @@
 """Tests that a long consent list is imported in batches, with one summary for the entire list."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

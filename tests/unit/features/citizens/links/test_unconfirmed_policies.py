@@ -1,7 +1,5 @@
 """Tests that a consent is linked only to a policy that the system has confirmed."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """A consent officer previews and imports a list in the console, and sees the terms of each paper."""
 
-from __future__ import annotations
-
 import asyncio
 import io
 import re

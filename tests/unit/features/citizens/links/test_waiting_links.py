@@ -1,7 +1,5 @@
 """Tests that consents imported during an EMIAS outage are linked or rejected after it ends."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Tests for bulk actions, which need a second user's approval and affect only the previewed records."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from pathlib import Path
 

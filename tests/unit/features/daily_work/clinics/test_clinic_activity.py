@@ -1,7 +1,5 @@
 """The Clinics page counts each change of a clinic once, and lists problems first."""
 
-from __future__ import annotations
-
 import re
 import time
 from collections.abc import AsyncIterator, Awaitable

@@ -1,7 +1,5 @@
 """One user disconnects a clinic, two users connect it, and its records are not faults in between."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from pathlib import Path
 

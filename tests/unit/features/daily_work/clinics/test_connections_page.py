@@ -1,7 +1,5 @@
 """The Clinics page changes the selected connections only, and approves only the proposals that it shows."""
 
-from __future__ import annotations
-
 import re
 import time
 from collections.abc import AsyncIterator

@@ -1,7 +1,5 @@
 """A pilot with more records than one transaction can plan or one statement can count."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter
 from collections.abc import AsyncIterator

@@ -1,7 +1,5 @@
 """Disconnected clinics and their records are always on display, and an approver can reject a proposal."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import AsyncIterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Tests for adding notification contacts in the console, by email, Telegram or phone."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

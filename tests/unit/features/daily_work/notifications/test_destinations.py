@@ -3,8 +3,6 @@
 Host names are resolved from a table, and only servers that these tests start are contacted.
 """
 
-from __future__ import annotations
-
 import socket
 import sys
 from collections.abc import Callable, Iterator

@@ -1,7 +1,5 @@
 """A failed email is logged once, with the mail server's response or the TLS error."""
 
-from __future__ import annotations
-
 import smtplib
 import ssl
 from pathlib import Path

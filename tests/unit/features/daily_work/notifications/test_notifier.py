@@ -1,7 +1,5 @@
 """Tests for notifications: deduplication, timing, routing, delivery and the masking of personal data."""
 
-from __future__ import annotations
-
 import asyncio
 import email
 import email.policy

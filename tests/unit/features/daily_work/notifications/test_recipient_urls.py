@@ -1,7 +1,5 @@
 """A recipient's contact details are converted to notification URLs with the configured templates."""
 
-from __future__ import annotations
-
 import pytest
 
 from medmost.config.settings import Recipient

@@ -1,7 +1,5 @@
 """The patient page and the count of outdated copies agree, and a safety stop's task has its share."""
 
-from __future__ import annotations
-
 from datetime import datetime
 from typing import Any
 

@@ -1,7 +1,5 @@
 """A role without access to values cannot tell why a result is withheld."""
 
-from __future__ import annotations
-
 import re
 
 import orjson

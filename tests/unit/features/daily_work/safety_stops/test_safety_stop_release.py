@@ -1,7 +1,5 @@
 """Tests for safety stops, which suspend writes after a suspicious change until an operator releases them."""
 
-from __future__ import annotations
-
 import sqlite3
 from collections.abc import AsyncIterator, Callable
 from pathlib import Path

@@ -1,7 +1,5 @@
 """A threshold stop holds one sort of write, in one direction, for the clinics that caused it."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from itertools import count
 from pathlib import Path

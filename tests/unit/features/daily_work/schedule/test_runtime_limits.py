@@ -1,7 +1,5 @@
 """Tests for changing limits, maintenance windows and the polling interval in the console at run time."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from datetime import UTC, datetime, timedelta

@@ -1,7 +1,5 @@
 """The overview does not call the records in sync while a list cannot be read."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Tests for monitoring and operator actions: throughput, record history, pausing, release and search."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any

@@ -1,7 +1,5 @@
 """Tests for the overview's figures and charts, the banners on every page and the menu."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import AsyncIterator
 from functools import partial

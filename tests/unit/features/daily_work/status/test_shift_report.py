@@ -1,7 +1,5 @@
 """Tests for the shift report, which lists incidents with their durations, and user actions."""
 
-from __future__ import annotations
-
 import csv
 import re
 from collections.abc import AsyncIterator

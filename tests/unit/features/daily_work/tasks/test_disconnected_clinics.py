@@ -1,7 +1,5 @@
 """A task's owner, notes, letter and wait outlive a disconnection, but not their cause or their patient."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

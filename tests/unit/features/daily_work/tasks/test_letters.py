@@ -1,7 +1,5 @@
 """Letters put urgent records first, and name patients only to their own clinic."""
 
-from __future__ import annotations
-
 import msgspec
 import pytest
 

@@ -1,7 +1,5 @@
 """The manual's procedure for a newborn's card that has the mother's policy number."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 
 import pytest

@@ -1,7 +1,5 @@
 """`medmost tasks ID` leads to the response that its advice refers to."""
 
-from __future__ import annotations
-
 from types import SimpleNamespace
 
 import pytest

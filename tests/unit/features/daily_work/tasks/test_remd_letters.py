@@ -1,7 +1,5 @@
 """A letter about a document gives its recipient the details that РЭМД uses."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

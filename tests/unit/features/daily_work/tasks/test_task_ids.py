@@ -1,7 +1,5 @@
 """A task ID that a program has stored still selects the same records."""
 
-from __future__ import annotations
-
 from hashlib import sha256
 
 import pytest

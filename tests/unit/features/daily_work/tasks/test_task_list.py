@@ -1,7 +1,5 @@
 """Tests for the task list: grouping, urgency, waits, notes and counts."""
 
-from __future__ import annotations
-
 import re
 from typing import Any
 

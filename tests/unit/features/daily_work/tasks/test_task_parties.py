@@ -1,7 +1,5 @@
 """Tasks are grouped by who must act, and a wait covers only the records that a letter names."""
 
-from __future__ import annotations
-
 import importlib
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Owners, notes and waits cover the records for which they were entered, also after an upgrade."""
 
-from __future__ import annotations
-
 import importlib
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """The actions on a task's page cover only the records of that page."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import AsyncIterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Each clinic has one task for the changed notes that citizens cannot see, and an operator dismisses it."""
 
-from __future__ import annotations
-
 import pytest
 
 from medmost.features.daily_work.tasks.schemas import ListTasks

@@ -1,7 +1,5 @@
 """Load shedding in virtual time, with a read and a write connection that share one core."""
 
-from __future__ import annotations
-
 import asyncio
 import math
 import random

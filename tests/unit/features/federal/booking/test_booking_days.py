@@ -1,7 +1,5 @@
 """Play a few randomized booking scenarios. `make simulate-bookings` plays any number of them."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 
 import pytest

@@ -1,7 +1,5 @@
 """Tests for the queries from КУ ФЭР: patient identification, clinics, doctors and free slots."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

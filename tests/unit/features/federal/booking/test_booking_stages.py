@@ -1,7 +1,5 @@
 """Depending on the rollout stage of visits, medmost handles hub requests or forwards them unchanged."""
 
-from __future__ import annotations
-
 from asyncio import Event
 from pathlib import Path
 from typing import Any

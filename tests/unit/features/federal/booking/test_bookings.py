@@ -3,8 +3,6 @@
 A confirmed booking must exist in EMIAS, and a rejected booking must leave no active visit there.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from functools import partial

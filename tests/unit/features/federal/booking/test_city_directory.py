@@ -1,7 +1,5 @@
 """A city's list of clinics is cached, but a booking checks its own clinic, schedule and slot again."""
 
-from __future__ import annotations
-
 from unittest.mock import Mock
 
 import pytest

@@ -1,7 +1,5 @@
 """A clinic's version can be a time in whole seconds, so that a write leaves it unchanged."""
 
-from __future__ import annotations
-
 from contextlib import asynccontextmanager
 from dataclasses import replace
 

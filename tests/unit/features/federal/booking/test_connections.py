@@ -1,7 +1,5 @@
 """Admission in virtual time, with the connections to EMIAS as the bottleneck."""
 
-from __future__ import annotations
-
 import asyncio
 import math
 import random

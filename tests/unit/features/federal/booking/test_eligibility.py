@@ -1,7 +1,5 @@
 """Who can book through КУ ФЭР, and with which doctors."""
 
-from __future__ import annotations
-
 import pytest
 
 from medmost.domain.consent import age

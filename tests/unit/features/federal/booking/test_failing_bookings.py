@@ -1,7 +1,5 @@
 """Bookings and cancellations that EMIAS fails or rejects count toward an incident, unless it is right to."""
 
-from __future__ import annotations
-
 from types import SimpleNamespace
 from unittest.mock import AsyncMock
 

@@ -1,7 +1,5 @@
 """Visit statuses are reported in the hub's message, and the hub's verdict is read."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from types import SimpleNamespace
 

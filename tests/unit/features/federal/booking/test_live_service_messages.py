@@ -1,7 +1,5 @@
 """Queries are read as the clients of live booking services write them."""
 
-from __future__ import annotations
-
 from datetime import datetime, timedelta
 from pathlib import Path
 

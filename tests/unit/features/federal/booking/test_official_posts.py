@@ -1,7 +1,5 @@
 """The position under which the hub is offered the Schedule of a FHIR server."""
 
-from __future__ import annotations
-
 from contextlib import asynccontextmanager
 
 import pytest

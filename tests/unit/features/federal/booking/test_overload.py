@@ -1,7 +1,5 @@
 """An overloaded endpoint rejects only the new sessions that it would have to serve itself."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import ExitStack, contextmanager
 from unittest.mock import AsyncMock

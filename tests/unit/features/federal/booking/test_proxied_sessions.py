@@ -1,7 +1,5 @@
 """The sessions of proxied booking calls use a bounded amount of memory."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any

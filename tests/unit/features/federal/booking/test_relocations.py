@@ -1,7 +1,5 @@
 """The hub is told about a booking that moves to another building, and about no other change of place."""
 
-from __future__ import annotations
-
 from unittest.mock import AsyncMock
 
 import pytest

@@ -1,7 +1,5 @@
 """A document's first version waits until the organization confirms the assumed values that it contains."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

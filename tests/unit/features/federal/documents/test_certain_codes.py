@@ -1,7 +1,5 @@
 """A document has a code only if it is certain, and the laboratory's own words wherever text is allowed."""
 
-from __future__ import annotations
-
 import hashlib
 
 import pytest

@@ -1,7 +1,5 @@
 """Values that a clinic's system has no field for are derived for the document, unless they are uncertain."""
 
-from __future__ import annotations
-
 import json
 from functools import partial
 from pathlib import Path

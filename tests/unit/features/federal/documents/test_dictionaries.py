@@ -1,7 +1,5 @@
 """Tests for parsing official dictionaries, reporting invalid files and storing versions."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """The registry's downloads load as they come, and documents carry the dictionaries' official names."""
 
-from __future__ import annotations
-
 import io
 import json
 import zipfile

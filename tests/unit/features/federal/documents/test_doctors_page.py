@@ -1,7 +1,5 @@
 """Tests for the page on which a doctor reads documents and uploads their signatures."""
 
-from __future__ import annotations
-
 import hashlib
 import re
 import zipfile

@@ -1,7 +1,5 @@
 """РЭМД gets no file of a record that may be another patient's, and erasure deletes a patient's documents."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any

@@ -1,7 +1,5 @@
 """A document contains only data from its record, and its registration request matches it."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """Editions, dates and certificates are checked before a doctor's signature is used."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 

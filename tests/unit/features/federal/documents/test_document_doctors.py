@@ -1,7 +1,5 @@
 """A registered document gets a new version for another doctor, but not for another name of its doctor."""
 
-from __future__ import annotations
-
 from contextlib import asynccontextmanager
 
 import pytest

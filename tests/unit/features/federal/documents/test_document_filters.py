@@ -1,7 +1,5 @@
 """Tests for filtering documents and consents in the database, without personal data in the URL."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

@@ -3,8 +3,6 @@
 `make simulate ARGS="--documents 100"` plays more of these scenarios.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Tests for downloading a document from the console and uploading its signature."""
 
-from __future__ import annotations
-
 import json
 from io import BytesIO
 from pathlib import Path

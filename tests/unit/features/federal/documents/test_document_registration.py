@@ -1,7 +1,5 @@
 """A signed document is registered in РЭМД once, in its latest version, even if responses are lost."""
 
-from __future__ import annotations
-
 import asyncio
 from datetime import UTC, datetime
 from pathlib import Path

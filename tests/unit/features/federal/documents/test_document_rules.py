@@ -1,7 +1,5 @@
 """Documents built from simulator records pass the Ministry of Health's Schematron rules."""
 
-from __future__ import annotations
-
 import os
 import random
 from collections import Counter

@@ -1,7 +1,5 @@
 """If no result arrives for a document, medmost searches the registry before it sends the document again."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from unittest.mock import AsyncMock
 

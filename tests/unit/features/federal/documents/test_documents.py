@@ -1,7 +1,5 @@
 """Tests for rendering documents: output is deterministic, and missing values are reported by field."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

@@ -1,7 +1,5 @@
 """If EMIAS creates and signs the documents, medmost registers those files unchanged."""
 
-from __future__ import annotations
-
 import json
 from base64 import b64encode
 from collections.abc import Callable

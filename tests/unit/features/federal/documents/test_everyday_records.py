@@ -3,8 +3,6 @@
 The records are fictional, and their expected codes are model-labelled.
 """
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """Every row of the official dictionaries gets its own code in a document, and never that of another row."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import pytest

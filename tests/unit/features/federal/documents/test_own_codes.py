@@ -1,7 +1,5 @@
 """A clinic's own codes and spellings: the setting, `documents check`, `check` and restrictions."""
 
-from __future__ import annotations
-
 import tomllib
 from pathlib import Path
 from types import SimpleNamespace

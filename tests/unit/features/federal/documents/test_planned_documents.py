@@ -1,7 +1,5 @@
 """In the `shadow` stage, documents are rendered and checked, but not stored, signed or sent."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from medmost.features.federal.documents.drafts import DraftBuilder

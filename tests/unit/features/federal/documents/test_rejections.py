@@ -1,7 +1,5 @@
 """Each rejection by РЭМД goes to the party that can fix it, and costs a signature only if it must."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from pathlib import Path
 

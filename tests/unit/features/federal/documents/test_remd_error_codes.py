@@ -1,7 +1,5 @@
 """The handling of each РЭМД error code and the request templates are in files that can be overridden."""
 
-from __future__ import annotations
-
 import hashlib
 import re
 import zlib

@@ -1,7 +1,5 @@
 """The form of the messages that medmost exchanges with РЭМД, and their signatures."""
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import re

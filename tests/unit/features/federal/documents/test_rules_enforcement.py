@@ -1,7 +1,5 @@
 """A file that violates the loaded rules is not offered for signing."""
 
-from __future__ import annotations
-
 import asyncio
 import shutil
 from collections.abc import AsyncIterator

@@ -1,7 +1,5 @@
 """`documents check` validates documents by the ministry's package in `rules/NUMBER/`."""
 
-from __future__ import annotations
-
 import os
 import select
 import shutil

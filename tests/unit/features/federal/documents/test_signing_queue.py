@@ -1,7 +1,5 @@
 """Documents wait for the doctor's signature, and a document for an outdated record cannot be signed."""
 
-from __future__ import annotations
-
 import stat
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Only a change of data discards a doctor's signature, and a restart replaces only the unsigned files."""
 
-from __future__ import annotations
-
 from functools import partial
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """An error in a custom template is reported with its file, line and cause, and without a record's values."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Checks of waiting documents are cheap and yield to new results, but miss no change."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

@@ -1,7 +1,5 @@
 """The upgrade from a release that matched units without regard to case and punctuation."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path

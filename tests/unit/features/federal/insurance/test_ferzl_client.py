@@ -1,7 +1,5 @@
 """Tests for the ФЕРЗЛ client: requests match the official schema, and every response is handled."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """ФЕРЗЛ checks of linked policies trigger rereads and notifications, but never block synchronization."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager

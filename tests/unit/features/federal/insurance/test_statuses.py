@@ -1,7 +1,5 @@
 """ФЕРЗЛ statuses are read from tables that an installation can replace."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """The audit finds the wrong copies that an earlier release left on display, and a repair retracts them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from functools import partial

@@ -1,7 +1,5 @@
 """Audit output on a terminal uses readable labels instead of internal identifiers."""
 
-from __future__ import annotations
-
 import pytest
 
 from medmost.features.reconciliation.audit.cli import print_audit as audited

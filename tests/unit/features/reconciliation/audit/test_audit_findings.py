@@ -1,7 +1,5 @@
 """Tests for audits on a complete application: findings, known differences and no false positives."""
 
-from __future__ import annotations
-
 import asyncio
 import random
 from collections.abc import AsyncIterator

@@ -1,7 +1,5 @@
 """The exit code and the printed counts of an audit describe the differences that remain."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import msgspec

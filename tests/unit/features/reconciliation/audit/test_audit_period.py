@@ -1,7 +1,5 @@
 """Tests for comparing the audits of two periods, and for the charts in a report."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Audits of patients whose records still have a previous policy number."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Tests for audit reports in JSON, HTML and XLSX, including escaping and formula injection."""
 
-from __future__ import annotations
-
 import re
 import zipfile
 from pathlib import Path

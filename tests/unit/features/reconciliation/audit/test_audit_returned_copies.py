@@ -1,7 +1,5 @@
 """A withdrawn copy that a restore of Gosuslugi brings back is a finding, and a repair withdraws it again."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Callable
 from dataclasses import dataclass
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Tests for the audit's internals: record digests, matching and the handling of known differences."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import stat

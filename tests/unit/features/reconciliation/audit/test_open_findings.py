@@ -1,7 +1,5 @@
 """A finding stays on its record and in a task until it is repaired or gone."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import AsyncIterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The audit queries РЭМД for documents that it has lost and for documents that medmost did not send."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

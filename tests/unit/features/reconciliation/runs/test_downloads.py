@@ -1,7 +1,5 @@
 """Every download that the staff console offers returns a file."""
 
-from __future__ import annotations
-
 import io
 import re
 import zipfile

@@ -1,7 +1,5 @@
 """Tests for storing runs: queueing, scheduling, progress tracking and retention."""
 
-from __future__ import annotations
-
 import sqlite3
 from collections.abc import Iterator
 from contextlib import closing

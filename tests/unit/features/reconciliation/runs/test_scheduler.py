@@ -1,7 +1,5 @@
 """The scheduler's loops leave no work running when they end."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Audits and migrations in slices, between the generated systems of the city benchmark."""
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import time

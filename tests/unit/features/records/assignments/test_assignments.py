@@ -1,7 +1,5 @@
 """Tests for assigning a record to one user."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Tests for the context displayed with a conflict: when each side was last changed, and by whom."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

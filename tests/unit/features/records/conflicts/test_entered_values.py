@@ -1,7 +1,5 @@
 """An impossible value in a conflict is rejected, and an unlikely one needs a confirmation."""
 
-from __future__ import annotations
-
 from datetime import date
 from pathlib import Path
 

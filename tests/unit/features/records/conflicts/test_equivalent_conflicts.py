@@ -1,7 +1,5 @@
 """Equivalent conflicts are grouped by their values, and are resolved and undone together."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Tests for restoring a value that a conflict resolution replaced, unless the field has changed since."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from pathlib import Path
 from typing import Any

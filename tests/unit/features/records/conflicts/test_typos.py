@@ -1,7 +1,5 @@
 """Tests for detecting simple typos and the side that has the correct spelling."""
 
-from __future__ import annotations
-
 import pytest
 
 from medmost.features.records.conflicts.similarity import detect_typo

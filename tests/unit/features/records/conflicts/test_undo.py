@@ -1,7 +1,5 @@
 """A conflict decision is sent after a short delay and can be undone until then."""
 
-from __future__ import annotations
-
 import asyncio
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """A delivery that has failed for three days is sent again only if a user retries it."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any

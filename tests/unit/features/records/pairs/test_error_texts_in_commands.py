@@ -1,7 +1,5 @@
 """Every command that reports a rejected or failing write prints the system's text only with `--values`."""
 
-from __future__ import annotations
-
 import asyncio
 from pathlib import Path
 from typing import Any

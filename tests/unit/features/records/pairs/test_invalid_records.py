@@ -1,7 +1,5 @@
 """Tests for listing the causes of invalid records and fixing them with mapping amendments."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from pathlib import Path

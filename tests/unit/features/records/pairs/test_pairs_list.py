@@ -1,7 +1,5 @@
 """Tests for listing, showing and releasing pairs that need review. Lists mask the natural key."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any

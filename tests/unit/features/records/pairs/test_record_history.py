@@ -1,7 +1,5 @@
 """A record's history describes only that record, although a journal entry covers a whole batch."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

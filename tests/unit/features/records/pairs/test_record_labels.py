@@ -1,7 +1,5 @@
 """The pages about one record or patient claim only what medmost knows."""
 
-from __future__ import annotations
-
 import pytest
 
 from medmost.dispatch import run

@@ -1,7 +1,5 @@
 """Tests for record labels (patient and subject), which only roles with access to values can see."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import AsyncIterator
 from datetime import UTC, datetime

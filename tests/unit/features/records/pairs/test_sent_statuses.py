@@ -1,7 +1,5 @@
 """Tests that a request's page shows the channel through which each status was sent to Gosuslugi."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Lists identify the patient and the subject of a record, even if the record is invalid."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

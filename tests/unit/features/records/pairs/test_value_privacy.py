@@ -1,7 +1,5 @@
 """The values of closed pairs and comparisons, error texts, journaled views and callers' reports."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """What a clerk sees during double entry: the bookings to enter, and whose records differ."""
 
-from __future__ import annotations
-
 import io
 import json
 import re

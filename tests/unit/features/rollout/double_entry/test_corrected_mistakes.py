@@ -1,7 +1,5 @@
 """A wrong entry or a wrong verdict can be corrected, and then leaves nothing behind."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from functools import partial
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Randomized double-entry test: every planted mistake is found exactly once, with no false positives."""
 
-from __future__ import annotations
-
 import random
 from pathlib import Path
 

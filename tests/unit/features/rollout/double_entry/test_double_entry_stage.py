@@ -4,8 +4,6 @@ Users enter data in both systems, and medmost compares it with the values that i
 is sent.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from functools import partial
 from pathlib import Path

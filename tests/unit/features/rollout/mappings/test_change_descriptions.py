@@ -1,7 +1,5 @@
 """Tests for the human-readable descriptions of mapping changes."""
 
-from __future__ import annotations
-
 import pytest
 
 from medmost.domain.record import SYSTEM_NAMES

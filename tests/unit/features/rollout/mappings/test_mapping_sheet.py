@@ -1,7 +1,5 @@
 """Tests that the mapping reference pages match the mapping files in both languages."""
 
-from __future__ import annotations
-
 import re
 import zipfile
 from html import unescape

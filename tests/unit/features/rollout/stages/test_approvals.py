@@ -1,7 +1,5 @@
 """An approval applies to the proposal that the approver saw, and an unchanged setting changes nothing."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Trials of the data types that go through КУ ФЭР and РЭМД, or through no channel."""
 
-from __future__ import annotations
-
 from types import SimpleNamespace
 
 import pytest

@@ -1,7 +1,5 @@
 """Tests for rollout gates: promotion criteria, approval by users, and automatic rollback after errors."""
 
-from __future__ import annotations
-
 from functools import partial
 from pathlib import Path
 from typing import Any

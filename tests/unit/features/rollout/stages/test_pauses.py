@@ -1,7 +1,5 @@
 """Tests for pauses: their author, reason and end time, their display on the overview, and their expiry."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from pathlib import Path
 

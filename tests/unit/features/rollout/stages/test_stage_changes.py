@@ -1,7 +1,5 @@
 """Tests for canceling a trial, changing several kinds at once and the texts of the criteria."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from contextlib import suppress
 from pathlib import Path

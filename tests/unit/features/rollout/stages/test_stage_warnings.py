@@ -1,7 +1,5 @@
 """Users are told what a trial needs from them."""
 
-from __future__ import annotations
-
 import json
 import re
 from pathlib import Path

@@ -1,7 +1,5 @@
 """A trial's own effects do not count against medmost, and real differences still do."""
 
-from __future__ import annotations
-
 from functools import partial
 
 import pytest

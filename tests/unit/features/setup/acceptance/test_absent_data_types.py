@@ -1,7 +1,5 @@
 """The acceptance tests with a clinic's system that lacks data types, or cannot take test records."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from medmost.features.setup.acceptance.catalog import absent_kinds, inapplicable_reason, registry

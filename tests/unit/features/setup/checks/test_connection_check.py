@@ -1,7 +1,5 @@
 """Tests for the connection check, which reports every failure as a coded finding instead of a traceback."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import AsyncIterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """`check` names the clinics for which the organization's certificate cannot sign."""
 
-from __future__ import annotations
-
 import pytest
 from msgspec.structs import replace
 

@@ -1,7 +1,5 @@
 """`check` says whether a citizen can book and whether a result can be sent, in few warnings."""
 
-from __future__ import annotations
-
 from types import SimpleNamespace
 
 import pytest

@@ -1,7 +1,5 @@
 """The Systems page and the API show the age of the oldest unverified record."""
 
-from __future__ import annotations
-
 from support.console.server import console_env
 
 

@@ -1,7 +1,5 @@
 """Tests for drafting system files, and for the field coverage that reveals wrong paths."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from typing import Any

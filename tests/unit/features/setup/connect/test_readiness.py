@@ -1,7 +1,5 @@
 """A drafted REST clinic can book and cancel, and `system try` prints working lines for what it lacks."""
 
-from __future__ import annotations
-
 import json
 import re
 from pathlib import Path

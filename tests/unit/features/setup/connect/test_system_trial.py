@@ -1,7 +1,5 @@
 """Tests that the acceptance trial reports exactly the violated guarantee and leaves no test records."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Callable
 from datetime import UTC, datetime
 from typing import Any

@@ -1,7 +1,5 @@
 """Tests for `init --route federal`, and for what `medmost access` asks on that route."""
 
-from __future__ import annotations
-
 import re
 import stat
 from pathlib import Path

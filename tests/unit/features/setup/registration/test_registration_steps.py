@@ -1,7 +1,5 @@
 """Tests for `medmost access`: answer validation, configuration edits, keys and certificate requests."""
 
-from __future__ import annotations
-
 import stat
 import string
 import tomllib

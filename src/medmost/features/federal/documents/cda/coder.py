@@ -1,7 +1,5 @@
 """Find the official codes for a document. A code is written only if it is certain."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Mapping, Sequence
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Editions of signed documents (СЭМД): the records that each edition applies to, and its template."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from functools import cache
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Extract metadata from the file of a signed document (СЭМД, CDA R2)."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from typing import Any, cast
 

@@ -1,7 +1,5 @@
 """Extract the readable part of a document, so that a doctor can review it before signing."""
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

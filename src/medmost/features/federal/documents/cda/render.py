@@ -4,8 +4,6 @@ Validation errors are collected per field during rendering and reported together
 never signed. The output is deterministic because templates cannot access the clock or random numbers.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator, Mapping
 from datetime import date, datetime

@@ -1,7 +1,5 @@
 """Identify the data that a document was made from, independently of the wording of its template."""
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Mapping
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """Build the template data for a document: record, patient's policy, organization and identifiers."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Mapping
 from datetime import datetime

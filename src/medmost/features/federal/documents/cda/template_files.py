@@ -1,7 +1,5 @@
 """Read the files of document templates once, and describe the errors in them."""
 
-from __future__ import annotations
-
 import hashlib
 import os
 import traceback

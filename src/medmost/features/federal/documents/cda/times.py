@@ -1,7 +1,5 @@
 """Parse CDA timestamps, such as `202612011015+0300`."""
 
-from __future__ import annotations
-
 import re
 from datetime import UTC, date, datetime, timedelta, timezone
 from typing import Final

@@ -1,7 +1,5 @@
 """The values that a template reads. They report missing data while the template is rendered."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Unpack the ZIP archives in which the registry's site offers its dictionaries."""
 
-from __future__ import annotations
-
 import lzma
 import zipfile
 import zlib

@@ -1,7 +1,5 @@
 """The `medmost dictionaries` commands, for the official dictionaries that provide codes for documents."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any

@@ -1,7 +1,5 @@
 """Import official dictionaries and cache them for document templates."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Literal
 

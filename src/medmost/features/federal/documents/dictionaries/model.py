@@ -1,7 +1,5 @@
 """An official dictionary of the Ministry of Health (НСИ), which maps document codes to their names."""
 
-from __future__ import annotations
-
 import hashlib
 import re
 from collections.abc import Mapping

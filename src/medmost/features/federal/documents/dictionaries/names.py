@@ -1,7 +1,5 @@
 """The official names of the dictionaries that medmost uses. The registry's downloads do not contain them."""
 
-from __future__ import annotations
-
 from typing import Final
 
 PREFIX: Final = "1.2.643.5.1.13.13."

@@ -1,7 +1,5 @@
 """The setting `gosuslugi.remd.codes`, which maps clinics' own codes and spellings to official codes."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Final, NamedTuple
 

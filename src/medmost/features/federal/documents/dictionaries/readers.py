@@ -4,8 +4,6 @@ A download (CSV, XLSX or JSON without a passport) does not contain its version. 
 `index.json` in the same directory or from the file name, as in `1.2.643.5.1.13.13.11.1002_9.6.csv`.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress

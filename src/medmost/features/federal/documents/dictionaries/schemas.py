@@ -1,7 +1,5 @@
 """Requests and responses for the official dictionaries (НСИ) that provide codes for signed documents."""
 
-from __future__ import annotations
-
 from typing import Literal
 
 from msgspec import Struct

@@ -1,7 +1,5 @@
 """Operations on the official dictionaries that provide codes for signed documents."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from functools import partial
 

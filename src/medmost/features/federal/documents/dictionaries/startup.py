@@ -1,7 +1,5 @@
 """Import the dictionaries in the configuration's `dictionaries/` directory that are not stored yet."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection
 from functools import partial
 from pathlib import Path

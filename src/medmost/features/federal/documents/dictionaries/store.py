@@ -1,7 +1,5 @@
 """Database access for official dictionaries. One version of each dictionary is stored."""
 
-from __future__ import annotations
-
 import zlib
 
 import msgspec

@@ -4,8 +4,6 @@
 github.com/1CMedicine/semd_validator. Its rows without a dictionary are the titles that most passports use.
 """
 
-from __future__ import annotations
-
 import csv
 from pathlib import Path
 from typing import Final

@@ -5,8 +5,6 @@ rejected, all documents of the organization wait. One document is sent as a prob
 with exponential backoff of up to 15 minutes. When РЭМД registers a document, the others resume automatically.
 """
 
-from __future__ import annotations
-
 from functools import partial
 from typing import Final
 

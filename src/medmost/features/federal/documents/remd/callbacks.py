@@ -1,7 +1,5 @@
 """Handle callbacks from РЭМД, which fetches a document's file and later reports the registration result."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Mapping, Sequence
 from datetime import UTC, datetime

@@ -4,8 +4,6 @@ The registry does not store files. It receives a document's metadata (the card),
 sender, and reports the result in a callback.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import re

@@ -1,7 +1,5 @@
 """Create the РЭМД client from the configuration."""
 
-from __future__ import annotations
-
 from medmost.app import TEMPLATES_DIR, soap_client
 from medmost.config import Config
 from medmost.features.federal.documents.remd.client import RemdClient

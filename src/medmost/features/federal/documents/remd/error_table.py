@@ -14,8 +14,6 @@ Only `signature` and `new_signature` discard the doctor's signature. If the word
 names the organization, the error counts as `organization_signature`.
 """
 
-from __future__ import annotations
-
 import csv
 import re
 from collections.abc import Mapping

@@ -3,8 +3,6 @@
 РЭМД has no list of records to poll, so the confirmed registrations serve as the state of the Gosuslugi side.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from functools import partial
 from typing import Final, NamedTuple

@@ -1,7 +1,5 @@
 """Compare our organizations' documents in РЭМД with the registrations that it confirmed to medmost."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from functools import partial
 from itertools import product

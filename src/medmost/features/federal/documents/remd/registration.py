@@ -1,7 +1,5 @@
 """Submit documents to РЭМД, and search for documents whose result never arrived."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable
 from contextlib import suppress

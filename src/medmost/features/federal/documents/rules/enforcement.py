@@ -4,8 +4,6 @@ A stored file has the digest of the package that it passed, so it is validated a
 Without a package, nothing here starts a process or runs a statement.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 from functools import partial

@@ -5,8 +5,6 @@ edition's `template_id`. It prints a JSON line with the reason why the package i
 reads one JSON string for each document, and prints the list of its violations.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import sys

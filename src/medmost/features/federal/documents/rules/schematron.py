@@ -1,7 +1,5 @@
 """Compile the ministry's Schematron rules to an XSLT stylesheet that prints a line for each violation."""
 
-from __future__ import annotations
-
 import re
 from typing import Final
 from xml.sax.saxutils import escape, quoteattr

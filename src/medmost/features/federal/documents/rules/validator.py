@@ -1,7 +1,5 @@
 """Run the packages in child processes, one for each edition."""
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 import os

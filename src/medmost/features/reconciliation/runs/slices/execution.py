@@ -1,7 +1,5 @@
 """Execution of slices under a lease."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 from collections.abc import Awaitable, Callable

@@ -1,7 +1,5 @@
 """The systems whose lists can be divided into ranges of modification times."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from medmost.app import App

@@ -1,7 +1,5 @@
 """The queue of slices."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from typing import Any, Final, Literal
 

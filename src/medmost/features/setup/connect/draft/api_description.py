@@ -1,7 +1,5 @@
 """Read OpenAPI 3, Swagger 2 and saved responses into one description of an API. No other file is opened."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Assemble and write the files of a draft."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from pathlib import Path

@@ -1,7 +1,5 @@
 """YAML output in which each guess is one line with a comment."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator
 from typing import Any, Final, NamedTuple

@@ -1,7 +1,5 @@
 """Guess the mapping overlay of a kind from the members of its records."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Guess how a kind's records refer to slots, doctors and clinics, and which collections they embed."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 from typing import Any, Final, NamedTuple

@@ -1,7 +1,5 @@
 """State the settings that most data types have in common once, at the top level of a draft."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from typing import Any, Final
 

@@ -1,7 +1,5 @@
 """Guess the keys of a system file from the endpoints of an API."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """The names that APIs commonly use, as patterns for `plain_name`. An earlier alternative is preferred."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterable
 from typing import Final

@@ -6,6 +6,7 @@ from pathlib import Path
 
 import orjson
 import pytest
+from python_calamine import CalamineWorkbook
 
 from medmost.domain.errors import Fatal
 from medmost.features.reconciliation.audit.report import write_report
@@ -58,6 +59,14 @@ def test_html_can_be_written_in_english(report: AuditReport, tmp_path: Path):
     page = (tmp_path / "a.html").read_text(encoding="utf-8")
     assert "Missing in EMIAS" in page
     assert not re.search(r"[А-Яа-я]", page.replace("щёлк", ""))
+
+
+def test_workbook_has_a_column_for_each_count(report: AuditReport, tmp_path: Path):
+    write_report(report, tmp_path / "a.xlsx", KINDS, "en")
+    book = CalamineWorkbook.from_path(tmp_path / "a.xlsx")
+    header, policies, _ = book.get_sheet_by_index(0, load_merged_cells=False).to_python()
+    counts = dict(zip(header, policies, strict=True))
+    assert (counts["In sync"], counts["Missing in EMIAS"]) == (5, 1)
 
 
 def test_workbook_contains_no_formulas(report: AuditReport, tmp_path: Path):

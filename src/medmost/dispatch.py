@@ -28,5 +28,5 @@ async def operate(
         Fatal MM-CLI-OPERATION: The operation does not exist, or the arguments are invalid.
     """
     if name not in REQUESTS:
-        raise Fatal("MM-CLI-OPERATION", _("no such operation: {name}").format(name=name))
+        raise Fatal("MM-CLI-OPERATION", _(t"no such operation: {name}"))
     return await run_command(app, REQUESTS[name], args, progress)

@@ -36,9 +36,7 @@ def contained(error: Exception, event: str, **context: object) -> MedmostError:
     name = type(error).__name__
     return Transient(
         INTERNAL,
-        _("an internal error occurred ({name}): send the log line that contains this code to support").format(
-            name=name
-        ),
+        _(t"an internal error occurred ({name}): send the log line that contains this code to support"),
     )
 
 

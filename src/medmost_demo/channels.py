@@ -23,7 +23,7 @@ from medmost.features.reconciliation.audit.schemas import AuditNow
 from medmost.server.run import serve_app
 from medmost.store.channels import policy_checks
 from medmost.store.records import backlog
-from medmost.terminal.output import lang, localized, print_localized
+from medmost.terminal.output import lang, localized, out
 from medmost.terminal.progress import show_progress
 from medmost.translation import gettext as _
 from medmost_demo.channel_activity import (
@@ -113,9 +113,9 @@ async def invite_visitor(app: App, signer: DemoDoctor | None, password: str) -> 
     citizen = f"{signer.citizen['login']} / {signer.citizen['password']}"
     signing = localized(
         _(
-            "REMD: open {console}/signing as doctor / {password}, download the archive, run\n{command}\nand "
-            "upload the signatures. The result appears on the health page of {citizen}"
-        ).format(console=console, password=password, command=command, citizen=citizen)
+            t"REMD: open {console}/signing as doctor / {password}, download the archive, run\n{command}\nand "
+            t"upload the signatures. The result appears on the health page of {citizen}"
+        )
     )
     return [booking, signing, overview, vaccinations]
 
@@ -219,16 +219,8 @@ async def _print_counts(app: App, moved: list[str]) -> None:
         reported_moves = await count_canceled(portal, moved)
     checked = await _received(app, "ferzl", "asked")
     statuses = await _received(app, "smev3", "messages")
-    print_localized(
-        _("REMD: documents registered: {registered}, rejected: {rejected}").format(
-            registered=registered, rejected=rejected
-        )
-    )
-    print_localized(_VACCINATIONS)
-    print_localized(
-        _("FER: visits booked: {booked}, moved: {moved}, canceled: {canceled}").format(
-            booked=booked, moved=reported_moves, canceled=canceled
-        )
-    )
-    print_localized(_("FERZL: policies checked: {checked}").format(checked=checked))
-    print_localized(_("SMEV 3: statuses sent: {statuses}").format(statuses=statuses))
+    out.print(_(t"REMD: documents registered: {registered}, rejected: {rejected}"))
+    out.print(_VACCINATIONS)
+    out.print(_(t"FER: visits booked: {booked}, moved: {reported_moves}, canceled: {canceled}"))
+    out.print(_(t"FERZL: policies checked: {checked}"))
+    out.print(_(t"SMEV 3: statuses sent: {statuses}"))

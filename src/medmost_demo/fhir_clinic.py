@@ -177,7 +177,7 @@ async def fhir_server(folder: Path, url: str | None, name: str = "hapi") -> Asyn
         line, stderr = await started.communicate()
         if started.returncode:
             reason = stderr.decode(errors="replace").strip()
-            raise Fatal("MM-DEMO-STAND", _("the FHIR server did not start: {reason}").format(reason=reason))
+            raise Fatal("MM-DEMO-STAND", _(t"the FHIR server did not start: {reason}"))
         yield line.decode().strip().partition("=")[2]
     finally:
         await (await asyncio.create_subprocess_exec(*command, "stop")).wait()
@@ -211,9 +211,4 @@ async def put_all(session: aiohttp.ClientSession, url: str, resources: list[Doc]
     ]
     if response.status != 200 or rejected or len(outcome.get("entry", ())) != len(resources):
         reason = orjson.dumps(rejected[:1] or outcome).decode()[:500]
-        raise Fatal(
-            "MM-DEMO-STAND",
-            _("the FHIR server rejected the records ({status}): {reason}").format(
-                status=response.status, reason=reason
-            ),
-        )
+        raise Fatal("MM-DEMO-STAND", _(t"the FHIR server rejected the records ({response.status}): {reason}"))

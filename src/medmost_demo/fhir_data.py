@@ -25,7 +25,7 @@ from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.systems.adapter.definition.load import shipped
 from medmost.systems.fhir.normalize.owners import REF_PREFIX
-from medmost.terminal.output import lang, localized, out, print_localized
+from medmost.terminal.output import lang, localized, out
 from medmost.terminal.progress import show_progress
 from medmost.translation import Message
 from medmost.translation import gettext as _
@@ -60,13 +60,11 @@ class FhirData:
         """Read the directory and name the rejected files. Raise `Fatal` if it contains no usable resource."""
         dataset = read_directory(directory) if directory.is_dir() else Dataset()
         for name, message in dataset.rejected.items():
-            print_localized(_("Rejected {name}: {reason}").format(name=name, reason=message))
+            out.print(_(t"Rejected {name}: {message}"))
         if not dataset.resources:
             raise Fatal(
                 "MM-DEMO-FOLDER",
-                _(
-                    "{directory} has no FHIR data: --fhir-data takes a directory of Bundle or NDJSON files"
-                ).format(directory=directory),
+                _(t"{directory} has no FHIR data: --fhir-data takes a directory of Bundle or NDJSON files"),
             )
         self._resources = dataset.resources
         self._policies = add_fictional_identifiers(dataset.resources)
@@ -84,7 +82,7 @@ class FhirData:
                     for resource in batch:
                         await self._put(session, url, resource)
         count -= len(self._not_loaded)
-        print_localized(_("Loaded {count} FHIR resources").format(count=count))
+        out.print(_(t"Loaded {count} FHIR resources"))
 
     async def _put(self, session: aiohttp.ClientSession, url: str, resource: Doc) -> None:
         key = f"{resource['resourceType']}/{resource['id']}"
@@ -94,11 +92,9 @@ class FhirData:
                 if not response.ok:
                     self._not_loaded.add(key)
                     reason = " ".join((await response.text()).split())[:300]
-                    print_localized(_("The server rejected {key}: {reason}").format(key=key, reason=reason))
+                    out.print(_(t"The server rejected {key}: {reason}"))
         except aiohttp.ClientError as error:
-            raise Fatal(
-                "MM-DEMO-STAND", _("the FHIR server is unreachable: {error}").format(error=error)
-            ) from None
+            raise Fatal("MM-DEMO-STAND", _(t"the FHIR server is unreachable: {error}")) from None
 
     async def synchronize(self, app: App) -> int:
         """Link every patient, synchronize, and print the outcome. Return the exit code."""
@@ -182,9 +178,9 @@ def _print(app: App, tallies: dict[str, Tally]) -> None:
     for kind, tally in tallies.items():
         if tally.gaps:
             fields = ", ".join(f"{field} ({count})" for field, count in tally.gaps.most_common())
-            print_localized(_("Gaps, {kind}: {fields}").format(kind=kind, fields=fields))
+            out.print(_(t"Gaps, {kind}: {fields}"))
         if tally.held:
             name = Message(f"{kind} ({app.context.kind(kind).title_ru})", kind)  # the name is an English word
-            print_localized(_("Held, {kind}:").format(kind=name))
+            out.print(_(t"Held, {name}:"))
         for reason, count in tally.held.most_common():
             out.print(f"{count:6}  {reason}", markup=False, soft_wrap=True)

@@ -146,7 +146,7 @@ def _json_values(path: Path) -> list[Any]:
         data = path.read_bytes()
         text = data.decode(json.detect_encoding(data))
     except OSError as error:
-        raise NotFhirError(_("cannot be read ({reason})").format(reason=error.strerror)) from None
+        raise NotFhirError(_(t"cannot be read ({error.strerror})")) from None
     except UnicodeDecodeError:
         raise NotFhirError(_("not UTF-8 text")) from None
     try:
@@ -159,7 +159,7 @@ def _json_values(path: Path) -> list[Any]:
             values += [json.loads(line)] if line.strip() else []
         except ValueError, RecursionError:
             at = number if values else first_error
-            raise NotFhirError(_("not JSON (line {at})").format(at=at)) from None
+            raise NotFhirError(_(t"not JSON (line {at})")) from None
     if not values:
         raise NotFhirError(_("the file is empty"))
     return values

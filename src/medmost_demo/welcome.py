@@ -6,7 +6,7 @@ from typing import Final
 
 import aiohttp
 
-from medmost.terminal.output import lang, localized, out, print_localized, print_wrapped
+from medmost.terminal.output import lang, localized, out, print_wrapped
 from medmost.translation import gettext as _
 from medmost_demo.channel_activity import HEALTH_COLLECTIONS, Body, export
 
@@ -140,17 +140,14 @@ def write_logins(
 
 def print_welcome(console_url: str, suggestions: list[str], logins: Path, command: str) -> None:
     """Print the start screen. `command` is the command that started the demo."""
-    print_localized(
-        _("The demo is running. All data is fictional."),
-        style="bold",
-    )
+    out.print(_("The demo is running. All data is fictional."), style="bold")
     address = _console_address(console_url, "/")
-    print_localized(_("\nWeb console: {address}").format(address=address))
-    print_localized(_("Sign in:     operator / {password}").format(password=PASSWORD))
-    print_localized(_("\nThings to try:"), style="bold")
+    out.print(_(t"\nWeb console: {address}"))
+    out.print(_(t"Sign in:     operator / {PASSWORD}"))
+    out.print(_("\nThings to try:"), style="bold")
     for number, suggestion in enumerate(suggestions, 1):
         out.print()
         print_wrapped(f"  {number}. ", suggestion)
-    print_localized(_("\nOther accounts: {logins}").format(logins=logins))
-    out.print(localized(_("По-русски: MEDMOST_LANG=ru {command}").format(command=command)))
-    print_localized(_("To stop: Ctrl-C"))
+    out.print(_(t"\nOther accounts: {logins}"))
+    out.print(_(t"По-русски: MEDMOST_LANG=ru {command}"))
+    out.print(_("To stop: Ctrl-C"))

@@ -324,9 +324,9 @@ def _invalid_response(reason: str) -> Refused:
 def _unavailable(reason: str, cause: ConnectionProblem | None = None) -> Transient:
     """Return the error for a provider failure. `cause` is the network problem, if known."""
     message = (
-        _("the OpenID provider is unavailable ({reason})").format(reason=reason)
+        _(t"the OpenID provider is unavailable ({reason})")
         if cause is None
-        else _("OpenID provider error: {cause}").format(cause=cause)
+        else _(t"OpenID provider error: {cause}")
     )
     return Transient("MM-OPENID-DOWN", message)
 
@@ -335,7 +335,7 @@ def _client_rejected(section: str) -> Transient:
     return Transient(
         "MM-OPENID-DOWN",
         _(
-            "the OpenID provider rejected medmost's credentials: check {section}.client_id and "
-            "{section}.client_secret"
-        ).format(section=section),
+            t"the OpenID provider rejected medmost's credentials: check {section}.client_id and "
+            t"{section}.client_secret"
+        ),
     )

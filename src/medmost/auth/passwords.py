@@ -47,12 +47,7 @@ async def check_strength(password: str, *user_inputs: str) -> str:
         Fatal MM-USER-PASSWORD: The password is too short, too long or easy to guess.
     """
     if not MIN_LENGTH <= len(password) <= MAX_LENGTH:
-        raise Fatal(
-            "MM-USER-PASSWORD",
-            _("a password must have {min_length} to {most} characters").format(
-                min_length=MIN_LENGTH, most=MAX_LENGTH
-            ),
-        )
+        raise Fatal("MM-USER-PASSWORD", _(t"a password must have {MIN_LENGTH} to {MAX_LENGTH} characters"))
     if await asyncio.to_thread(_is_guessable, password, user_inputs):
         raise Fatal("MM-USER-PASSWORD", _("this password is easy to guess: use several unrelated words"))
     return password

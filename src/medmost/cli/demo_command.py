@@ -47,9 +47,7 @@ def demo(
         print_error(
             Fatal(
                 "MM-DEMO-STAND",
-                _(
-                    "this installation has no demo (module {error} not found). Install the full package"
-                ).format(error=error.name),
+                _(t"this installation has no demo (module {error.name} not found). Install the full package"),
             )
         )
         raise typer.Exit(2) from error

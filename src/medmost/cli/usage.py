@@ -74,8 +74,7 @@ def run_commands(app: typer.Typer) -> int:
     try:
         if name := line.repeated_option:
             raise Fatal(
-                "MM-CLI-USAGE",
-                _("{name} takes a single value: run the command once for each value").format(name=name),
+                "MM-CLI-USAGE", _(t"{name} takes a single value: run the command once for each value")
             )
         code = command(prog_name="medmost", standalone_mode=False)
     except Fatal as error:
@@ -104,24 +103,21 @@ def usage_error(error: TyperException) -> Fatal:
     help_command = f"{context.command_path if context is not None else 'medmost'} --help"
     if error.message.startswith("No such command") and context is not None:
         typo = error.message.split("'")[1]
-        problem = _("No such command '{typo}'").format(typo=typo)
+        problem = _(t"No such command '{typo}'")
         names = [*context.command.commands, *aliases_in(context.command_path.split()[1:])]
         suggestions = get_close_matches(typo, names, n=1)
     elif type(error).__name__ == "NoSuchOption":
         typo = getattr(error, "option_name", "")
-        problem = Message(_("No such option: {typo}").format(typo=typo).ru, error.message)
+        problem = Message(_(t"No such option: {typo}").ru, error.message)
         suggestions = get_close_matches(typo, getattr(error, "possibilities", None) or (), n=1, cutoff=0.7)
     else:
         problem = Message(_summary(error).ru, error.format_message().rstrip("."))
         suggestions = []
     if suggestions:
-        problem = _("{reason}. Did you mean {suggestion}?").format(reason=problem, suggestion=suggestions[0])
+        problem = _(t"{problem}. Did you mean {suggestions[0]}?")
     else:
         problem = verbatim("{reason}.").format(reason=problem)
-    return Fatal(
-        "MM-CLI-USAGE",
-        _("{reason} Run {help_command} for usage").format(reason=problem, help_command=help_command),
-    )
+    return Fatal("MM-CLI-USAGE", _(t"{problem} Run {help_command} for usage"))
 
 
 def _summary(error: TyperException) -> Message:
@@ -129,9 +125,9 @@ def _summary(error: TyperException) -> Message:
     parameter = getattr(error, "param", None)
     hint = "" if parameter is None else parameter.get_error_hint()
     if type(error).__name__ == "MissingParameter":
-        return _("Missing {parameter}").format(parameter=hint)
+        return _(t"Missing {hint}")
     if parameter is not None:
-        return _("Invalid value for {parameter}").format(parameter=hint)
+        return _(t"Invalid value for {hint}")
     if error.message.startswith("Missing command"):
         return _("Missing command")
-    return _("Invalid command ({reason})").format(reason=error.message.rstrip("."))
+    return _(t"Invalid command ({error.message.rstrip('.')})")

@@ -201,9 +201,7 @@ def write_defaults(folder: Path, emias: str = EMIAS, route: Route = "exchange") 
         names = ", ".join(existing)
         raise Fatal(
             "MM-CFG-EXISTS",
-            _("{directory} already contains {names}: choose another directory or remove these files").format(
-                directory=folder, names=names
-            ),
+            _(t"{folder} already contains {names}: choose another directory or remove these files"),
         )
     try:
         make_directory(folder)
@@ -216,8 +214,5 @@ def write_defaults(folder: Path, emias: str = EMIAS, route: Route = "exchange") 
             write_new(consent, CONSENT_TEMPLATE.read_bytes(), 0o644)
     except OSError as error:
         message = reason(folder, error)
-        raise Fatal(
-            "MM-CFG-FILE",
-            _("cannot create the directory {directory}: {reason}").format(directory=folder, reason=message),
-        ) from error
+        raise Fatal("MM-CFG-FILE", _(t"cannot create the directory {folder}: {message}")) from error
     return [folder / name for name in files]

@@ -39,9 +39,7 @@ class ConfigErrors:
         if self.found:
             message = join("\n", [text for __, text in self.found])
             if self.unregistered:
-                message = _("{errors}; `medmost access` guides you through the missing settings").format(
-                    errors=message
-                )
+                message = _(t"{message}; `medmost access` guides you through the missing settings")
             is_temporary = self.failed_commands == len(self.found)
             raise (SecretUnavailable if is_temporary else Fatal)(self.found[0][0], message)
 
@@ -67,9 +65,7 @@ class Source:
             hint = invalid_character_hint(
                 "".join(text.splitlines()[int(position[1]) - 1 : int(position[1])]) if position else ""
             )
-            message = _(
-                "invalid TOML ({detail}); put strings in quotes and sections in [brackets]{hint}"
-            ).format(detail=detail, hint=hint)
+            message = _(t"invalid TOML ({detail}); put strings in quotes and sections in [brackets]{hint}")
             errors.add("MM-CFG-SYNTAX", verbatim(location), message)
         except UnicodeDecodeError:
             message = _("the file must be encoded in UTF-8")
@@ -78,8 +74,8 @@ class Source:
             message = reason(path, error, internal=True)
             if not path.parent.is_dir() or isinstance(error, FileNotFoundError):
                 message = _(
-                    "{reason}; `medmost init` creates a new directory and `medmost access` fills it in"
-                ).format(reason=message)
+                    t"{message}; `medmost init` creates a new directory and `medmost access` fills it in"
+                )
             errors.add("MM-CFG-FILE", verbatim(path.name), message)
 
     def locate(self, key: Key) -> Message:

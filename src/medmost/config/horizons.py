@@ -26,8 +26,9 @@ def horizons_of(days: Mapping[str, int], mappings: Mapping[str, KindMapping]) ->
         raise Fatal(
             "MM-CFG-VALUE",
             _(
-                "horizon.{kind}: a history horizon can be set only for {names}. Past slots are always purged."
-            ).format(kind=kind, names=names),
+                t"horizon.{kind}: a history horizon can be set only for {names}. Past slots are always "
+                t"purged."
+            ),
         )
     return {
         kind: Horizon(number, possible[kind].fields, possible[kind].row_fields)

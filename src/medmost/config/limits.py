@@ -64,7 +64,7 @@ def validate_limits(config: Config, group: str, values: Mapping[str, Any]) -> ms
     """
     if group not in LIMIT_GROUPS:
         names = ", ".join(LIMIT_GROUPS)
-        raise _invalid_limit(_("unknown group of limits; valid names: {names}").format(names=names))
+        raise _invalid_limit(_(t"unknown group of limits; valid names: {names}"))
     try:
         limits = msgspec.convert(dict(values), LIMIT_GROUPS[group], strict=False)
     except msgspec.ValidationError as error:
@@ -90,11 +90,7 @@ def _check_poll(poll: PollLimits) -> None:
     if not all(MIN_POLL_SECONDS <= seconds <= MAX_POLL_SECONDS for seconds in (poll.min, poll.max)):
         minimum = MIN_POLL_SECONDS // 60
         maximum = MAX_POLL_SECONDS // 60
-        raise _invalid_limit(
-            _("the polling interval must be {minimum} to {maximum} minutes").format(
-                minimum=minimum, maximum=maximum
-            )
-        )
+        raise _invalid_limit(_(t"the polling interval must be {minimum} to {maximum} minutes"))
     if poll.min > poll.max:
         raise _invalid_limit(_("the shortest polling interval must not exceed the longest"))
 
@@ -103,9 +99,7 @@ def _check_safety_stops(safety_stops: SafetyStopSettings) -> None:
     for name, value in values_of(safety_stops).items():
         maximum = 100 if name.endswith("percent") else MAX_RECORDS
         if not 0 <= value <= maximum:
-            raise _invalid_limit(
-                _("brakes.{name} must be between 0 and {maximum}").format(name=name, maximum=maximum)
-            )
+            raise _invalid_limit(_(t"brakes.{name} must be between 0 and {maximum}"))
     if safety_stops.deletes_most < safety_stops.deletes_least:
         raise _invalid_limit(_("the upper limit for deletions is below the lower limit"))
     if safety_stops.changes_most is not None and safety_stops.changes_most < safety_stops.changes_least:
@@ -121,21 +115,13 @@ def _check_system(system: SystemRateLimits, configured: int) -> None:
     minimum = min(MIN_REQUESTS_PER_MINUTE, configured)
     if not minimum <= system.per_minute <= configured:
         raise _invalid_limit(
-            _(
-                "the rate must be {minimum} to {configured} requests per minute, as limited by `per_minute`"
-            ).format(minimum=minimum, configured=configured)
+            _(t"the rate must be {minimum} to {configured} requests per minute, as limited by `per_minute`")
         )
     for window in system.maintenance:
         if parse(window) is None:
-            raise _invalid_limit(
-                _("expected a window like {window_examples}, in Moscow time").format(
-                    window_examples=WINDOW_EXAMPLES
-                )
-            )
+            raise _invalid_limit(_(t"expected a window like {WINDOW_EXAMPLES}, in Moscow time"))
     if len(system.maintenance) > MAX_WINDOWS:
-        raise _invalid_limit(
-            _("at most {max_windows} maintenance windows are allowed").format(max_windows=MAX_WINDOWS)
-        )
+        raise _invalid_limit(_(t"at most {MAX_WINDOWS} maintenance windows are allowed"))
 
 
 def apply_overrides(config: Config, changes: Mapping[str, msgspec.Struct]) -> Config:
@@ -152,7 +138,7 @@ def apply_overrides(config: Config, changes: Mapping[str, msgspec.Struct]) -> Co
 
 
 def _invalid_limit(message: Message) -> Fatal:
-    return Fatal("MM-LIMIT-VALUE", _("invalid limit: {reason}").format(reason=message))
+    return Fatal("MM-LIMIT-VALUE", _(t"invalid limit: {message}"))
 
 
 def windows_of(config: Config) -> dict[Side, tuple[Window, ...]]:

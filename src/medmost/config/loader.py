@@ -86,7 +86,7 @@ class _RawConfig:
     def locate(self, key: Key) -> Message:
         for depth in range(len(key), 0, -1):  # a variable that sets a list is the origin of all its items
             if name := self.variables.get(key[:depth]):
-                return _("variable {name}").format(name=name)
+                return _(t"variable {name}")
         return (self.systems if key[0] == "systems" else self.main).locate(key)
 
     def override(self) -> None:

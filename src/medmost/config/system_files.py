@@ -134,7 +134,7 @@ def validate_definitions(systems: Mapping[Side, SystemFile], mappings: Mapping[s
         declared = [other.collections for other in systems.values() if other.collections is not None]
         for kind in system.collections or ():
             if kind not in mappings and all(kind in collections for collections in declared):
-                message = _('collections: unknown data type "{kind}"').format(kind=kind)
+                message = _(t'collections: unknown data type "{kind}"')
                 errors.append(_definition_error(system, message))
         for kind in sorted(system.kinds.keys() - (system.collections or mappings).keys()):
             message = _('kinds: the data type "{kind}" is unknown or not listed in `collections`')
@@ -164,9 +164,7 @@ def _kind_errors(side: Side, system: SystemFile, mapping: KindMapping) -> Iterat
     kind = mapping.rule.kind
     definition = system.for_kind(kind)
     if definition.read_only and mapping.rule.source is not side:
-        yield _('"{kind}" cannot be read-only, because its records come from the other system').format(
-            kind=kind
-        )
+        yield _(t'"{kind}" cannot be read-only, because its records come from the other system')
     if system.fhir is not None and (
         definition.lists_per_patient or msgspec.to_builtins(system.kinds.get(kind, {})).keys() - {"read_only"}
     ):
@@ -174,7 +172,7 @@ def _kind_errors(side: Side, system: SystemFile, mapping: KindMapping) -> Iterat
     if not definition.lists_per_patient:
         return
     if side is not Side.EMIAS or (mapping.rule.patient is None and kind != POLICY):
-        yield _('"{kind}" cannot be listed per patient in this system').format(kind=kind)
+        yield _(t'"{kind}" cannot be listed per patient in this system')
     elif kind == POLICY and (definition.nested_in_patient or "patient_id" in definition.list_placeholders):
         yield _("a per-patient list of policies must use {policy_number}, and `read` must use only {id}")
     elif system.collections is not None and "policy" not in system.collections:
@@ -194,16 +192,17 @@ def _mapping_errors(side: Side, system: SystemFile, mapping: KindMapping) -> Ite
             continue
         if field.data in (DataClass.IDENTITY, DataClass.CONTACT) and paths_in_url & {path.at, *path.also}:
             yield _(
-                "find.key.fields.{kind}: {title} is personal data and must not appear in a URL unless "
-                "find.key.personal_data_in_url is true"
-            ).format(kind=kind, title=field.title)
+                t"find.key.fields.{kind}: {field.title} is personal data and must not appear in a URL unless "
+                t"find.key.personal_data_in_url is true"
+            )
         prefix, __, name = path.at.partition(".")
         names = system.added_paths
         if prefix == ADDED and name not in names and path.at not in _CONNECTOR_PATHS:
             available = ", ".join(f"{ADDED}.{member}" for member in names) or "–"
             yield _(
-                '{at} is not defined, but the field {field} of "{kind}" reads it; defined: {available}'
-            ).format(at=path.at, field=field.name, kind=kind, available=available)
+                t'{path.at} is not defined, but the field {field.name} of "{kind}" reads it; defined: '
+                t"{available}"
+            )
 
 
 def with_channels(
@@ -236,9 +235,9 @@ def _login_errors(side: Side, system: SystemFile) -> Iterator[Message]:
             "token, session"
         )
     if side is Side.GOSUSLUGI and login not in ("esia", "none"):
-        yield _("login: `{login}` is not supported for Gosuslugi; allowed: esia, none").format(login=login)
+        yield _(t"login: `{login}` is not supported for Gosuslugi; allowed: esia, none")
 
 
 def _definition_error(system: SystemFile, message: Message) -> Fatal:
     file = f"systems/{system.system}.yaml"
-    return Fatal("MM-SYSTEM-RULE", _("file {file}: {reason}").format(file=file, reason=message))
+    return Fatal("MM-SYSTEM-RULE", _(t"file {file}: {message}"))

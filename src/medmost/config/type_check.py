@@ -91,11 +91,11 @@ def _is_valid(value: Any, type_: Any) -> bool:
 
 def _report_invalid_value(type_: Any, location: Message, errors: ConfigErrors) -> None:
     if names := ", ".join(values_of(type_)):
-        message = _("one of: {names}").format(names=names)
+        message = _(t"one of: {names}")
     else:
         base_type = dict if is_struct(type_) else get_origin(type_) or type_
         message = _TYPE_NAMES.get(base_type, _("a different type of value"))
-    errors.add("MM-CFG-VALUE", location, _("expected: {reason}").format(reason=message))
+    errors.add("MM-CFG-VALUE", location, _(t"expected: {message}"))
 
 
 def report_unknown(key: Key, allowed: list[str], location: Message, errors: ConfigErrors) -> None:
@@ -105,7 +105,6 @@ def report_unknown(key: Key, allowed: list[str], location: Message, errors: Conf
         "MM-CFG-UNKNOWN",
         location,
         _("no such setting; {hint}valid names: {names}").format(
-            hint=(_("did you mean `{suggestion}`? ").format(suggestion=matches[0]) if matches else ""),
-            names=names,
+            hint=(_(t"did you mean `{matches[0]}`? ") if matches else ""), names=names
         ),
     )

@@ -225,9 +225,7 @@ class Cipher:
         except (InvalidTag, ValueError) as error:  # ValueError: the blob is too short to contain a nonce
             raise Fatal(
                 "MM-STATE-DAMAGED",
-                _(
-                    "record {table} {row} in the state database is damaged or was moved from another row"
-                ).format(table=table, row=row),
+                _(t"record {table} {row} in the state database is damaged or was moved from another row"),
             ) from error
 
     def _patient_cipher(self, keys: _Keys, patient: bytes, blob: bytes) -> AESGCM:

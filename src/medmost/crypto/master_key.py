@@ -102,12 +102,8 @@ class KeyUnavailable(Transient):
 
 
 def unavailable_error(message: Message) -> KeyUnavailable:
-    return KeyUnavailable(
-        "MM-KEY-AWAY", _("the key service is not responding: {reason}").format(reason=message)
-    )
+    return KeyUnavailable("MM-KEY-AWAY", _(t"the key service is not responding: {message}"))
 
 
 def service_denied(message: Message) -> KeyUnavailable:
-    return KeyUnavailable(
-        "MM-KEY-DENIED", _("the key service rejected the request: {reason}").format(reason=message)
-    )
+    return KeyUnavailable("MM-KEY-DENIED", _(t"the key service rejected the request: {message}"))

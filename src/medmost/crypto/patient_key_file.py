@@ -153,7 +153,7 @@ class PatientKeyFile:
         image = _converted(file)
         tree = KeyTree(file if image is None else io.BytesIO(image))
         if tree.name != self.keys.name:
-            raise patient_keys_error(_("{path} belongs to another database").format(path=self.path))
+            raise patient_keys_error(_(t"{self.path} belongs to another database"))
         return tree
 
 
@@ -167,7 +167,7 @@ def _locked(path: Path, *, exclusive: bool) -> Iterator[BinaryIO]:
                 try:
                     yield file
                 except ValueError as error:
-                    raise patient_keys_error(_("{path} is damaged").format(path=path)) from error
+                    raise patient_keys_error(_(t"{path} is damaged")) from error
                 return
 
 
@@ -237,16 +237,13 @@ def _not_writable(path: Path, error: OSError) -> Fatal:
     return Fatal(
         "MM-KEY-READONLY",
         _(
-            "keys cannot be removed from the patient key file: {reason}. "
-            "Make the file and its directory writable"
-        ).format(reason=message),
+            t"keys cannot be removed from the patient key file: {message}. Make the file and its directory "
+            t"writable"
+        ),
     )
 
 
 def patient_keys_error(message: Message) -> Fatal:
     return Fatal(
-        "MM-KEY-PEOPLE",
-        _("the patient keys are unavailable: {reason}. Restore the file from its backup").format(
-            reason=message
-        ),
+        "MM-KEY-PEOPLE", _(t"the patient keys are unavailable: {message}. Restore the file from its backup")
     )

@@ -91,13 +91,9 @@ class TokenKey(ServiceKey):
                 _rejected_pins.add((address.token, pin))
                 raise _wrong_pin(address) from error
             except _UNAVAILABLE_ERRORS as error:
-                raise unavailable_error(
-                    _("the token {token} was not found").format(token=address.token)
-                ) from error
+                raise unavailable_error(_(t"the token {address.token} was not found")) from error
             except pkcs11.NoSuchKey as error:
-                raise service_denied(
-                    _("the key {key} was not found on {token}").format(key=address.key, token=address.token)
-                ) from error
+                raise service_denied(_(t"the key {address.key} was not found on {address.token}")) from error
             except pkcs11.PKCS11Error as error:
                 detail = type(error).__name__ if type(error) is not pkcs11.PKCS11Error else str(error)
                 raise service_denied(verbatim(f"{address.token}: {detail}")) from error
@@ -121,7 +117,5 @@ class TokenSigningKey:
 
 def _wrong_pin(address: TokenAddress) -> KeyUnavailable:
     return service_denied(
-        _("{token} rejected the PIN. It will not be retried: put the correct PIN in its file").format(
-            token=address.token
-        )
+        _(t"{address.token} rejected the PIN. It will not be retried: put the correct PIN in its file")
     )

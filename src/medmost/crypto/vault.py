@@ -86,9 +86,7 @@ class VaultKey(ServiceKey):
                 return payload["data"][member]
             message = " ".join("; ".join(payload["errors"]).split())
         except requests.Timeout as error:
-            raise unavailable_error(
-                _("Vault did not respond within {seconds:.0f} s").format(seconds=TIMEOUT_SECONDS)
-            ) from error
+            raise unavailable_error(_(t"Vault did not respond within {TIMEOUT_SECONDS:.0f} s")) from error
         except requests.exceptions.SSLError as error:
             raise unavailable_error(_("Vault's certificate is not trusted: check the ca option")) from error
         except requests.ConnectionError as error:
@@ -104,15 +102,11 @@ class VaultKey(ServiceKey):
         if message == SEALED:
             raise unavailable_error(_("Vault is sealed: unseal it"))
         if status == HTTPStatus.FORBIDDEN:
-            raise service_denied(
-                _("Vault rejected the token, or the token has no access to {key_path}").format(
-                    key_path=key_path
-                )
-            )
+            raise service_denied(_(t"Vault rejected the token, or the token has no access to {key_path}"))
         if status == HTTPStatus.NOT_FOUND or "key not found" in message:
-            raise service_denied(_("the key {key_path} does not exist in Vault").format(key_path=key_path))
+            raise service_denied(_(t"the key {key_path} does not exist in Vault"))
         if status != HTTPStatus.BAD_REQUEST:
-            raise unavailable_error(_("Vault responded with status {status}").format(status=status))
+            raise unavailable_error(_(t"Vault responded with status {status}"))
 
 
 class VaultSigningKey:
@@ -143,9 +137,7 @@ class VaultSigningKey:
 
     def _wrong_key_type(self) -> KeyUnavailable:
         name = self._vault.address.key
-        return service_denied(
-            _("the key {name} cannot sign: it must be of type ed25519 or ecdsa-p256").format(name=name)
-        )
+        return service_denied(_(t"the key {name} cannot sign: it must be of type ed25519 or ecdsa-p256"))
 
 
 class _PrivateCaAdapter(HTTPAdapter):

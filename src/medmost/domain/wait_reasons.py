@@ -157,9 +157,9 @@ def explain(reason: str) -> Message:
     An unknown reason is returned unchanged.
     """
     if reason.startswith("MM-"):
-        return _("the last attempt failed with {reason}").format(reason=reason)
+        return _(t"the last attempt failed with {reason}")
     name, __, pair = reason.partition(":")
     if name not in set(WaitReason):
         return verbatim(reason)
     member = WaitReason(name)
-    return _("{member} (pair {pair})").format(member=member, pair=pair) if pair else Message.of(member)
+    return _(t"{member} (pair {pair})") if pair else Message.of(member)

@@ -85,22 +85,20 @@ def reason(path: Path, error: Exception, *, internal: bool = False) -> Message:
     """
     error_number = error.errno if isinstance(error, OSError) else None
     if isinstance(error, FileTooLarge):
-        return _("{path} is larger than the limit of {max_bytes}").format(
-            path=path, max_bytes=megabytes(error.max_bytes)
-        )
+        return _(t"{path} is larger than the limit of {megabytes(error.max_bytes)}")
     if error_number == errno.ENOSPC:
-        return _("{path}: no space is left on the disk").format(path=path)
+        return _(t"{path}: no space is left on the disk")
     blocking_file = next((parent for parent in path.parents if os.path.isfile(parent)), None)  # noqa: PTH113  # must not raise for an inaccessible directory
     if blocking_file is not None or isinstance(error, FileExistsError | NotADirectoryError):
         file = blocking_file or path
-        return _("{file} is a file, not a directory").format(file=file)
+        return _(t"{file} is a file, not a directory")
     if isinstance(error, IsADirectoryError) or (error_number is None and os.path.isdir(path)):  # noqa: PTH112  # same reason as above
-        return _("{path} is a directory, not a file").format(path=path)
+        return _(t"{path} is a directory, not a file")
     if isinstance(error, FileNotFoundError):  # an inaccessible directory raises PermissionError instead
         missing = next((folder for folder in reversed(path.parents) if not folder.is_dir()), None)
         if missing is not None:
-            return _("{path}: directory {missing} does not exist").format(path=path, missing=missing)
-        return _("file {path} does not exist").format(path=path)
+            return _(t"{path}: directory {missing} does not exist")
+        return _(t"file {path} does not exist")
     inaccessible = next(
         (
             blocker
@@ -114,9 +112,9 @@ def reason(path: Path, error: Exception, *, internal: bool = False) -> Message:
             inaccessible, internal=internal and inaccessible not in path.parent.parents
         )
     if not path.parent.is_dir():
-        return _("directory {parent} does not exist").format(parent=path.parent)
+        return _(t"directory {path.parent} does not exist")
     cause = (error.strerror if isinstance(error, OSError) else None) or str(error)
-    return _("{path} cannot be read or written ({cause})").format(path=path, cause=cause)
+    return _(t"{path} cannot be read or written ({cause})")
 
 
 def to_file_error(error: OSError) -> Fatal | None:
@@ -180,21 +178,19 @@ def _has_access(path: Path, mode: int) -> bool:
 def _permission_message(path: Path, *, internal: bool) -> Message:
     """Return a message that names the owner, the current user and the command that fixes the problem."""
     if os.statvfs(path).f_flag & os.ST_RDONLY:
-        return _("{path} is on a read-only file system").format(path=path)
+        return _(t"{path} is on a read-only file system")
     owner = _username(path.stat().st_uid)
     user = _username(os.geteuid())
     quoted_path = shlex.quote(str(path))
     if owner == user:
         return _(
-            "{path}: its owner {owner} has insufficient permissions; grant them: chmod u+rwX {quoted_path}"
-        ).format(path=path, owner=owner, quoted_path=quoted_path)
-    message = _("{path} belongs to {owner}, but {user} runs this command: run it as {owner}, or ").format(
-        path=path, owner=owner, user=user
-    )
+            t"{path}: its owner {owner} has insufficient permissions; grant them: chmod u+rwX {quoted_path}"
+        )
+    message = _(t"{path} belongs to {owner}, but {user} runs this command: run it as {owner}, or ")
     if not internal:
-        return _("{reason}choose another location").format(reason=message)
+        return _(t"{message}choose another location")
     chown_command = f"chown {'-R ' if path.is_dir() else ''}{user} {quoted_path}"
-    return _("{reason}change the owner: {chown_command}").format(reason=message, chown_command=chown_command)
+    return _(t"{message}change the owner: {chown_command}")
 
 
 def _username(uid: int) -> str:

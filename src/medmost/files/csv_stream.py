@@ -105,12 +105,7 @@ class TextTable:
         with io.TextIOWrapper(self._open_file(), self._encoding, "replace", newline="") as file:
             for number, line in enumerate(iter(partial(file.readline, MAX_ROW_CHARACTERS + 1), ""), 1):
                 if len(line) > MAX_ROW_CHARACTERS:
-                    raise TableError(
-                        _("the line is longer than {max_row_characters} characters").format(
-                            max_row_characters=MAX_ROW_CHARACTERS
-                        ),
-                        number,
-                    )
+                    raise TableError(_(t"the line is longer than {MAX_ROW_CHARACTERS} characters"), number)
                 yield _CONTROL.sub(" ", line)
 
     def rows(self, delimiter: str) -> Iterator[tuple[int, list[str]]]:

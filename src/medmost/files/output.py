@@ -31,7 +31,7 @@ class OutputFile(NamedTuple):
             if path.is_dir():
                 raise IsADirectoryError
             if path.exists() and self.existing == "reject":
-                message = _("{path} already exists: specify a new file").format(path=path)
+                message = _(t"{path} already exists: specify a new file")
                 raise Fatal(self.error_code, message)
             if path.exists() and self.existing == "overwrite":
                 os.close(os.open(path, os.O_WRONLY))

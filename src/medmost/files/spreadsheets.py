@@ -173,7 +173,7 @@ def is_error_value(cell: str) -> bool:
 def corruption_of(code: str) -> Message | None:
     """Explain in Russian and English how a spreadsheet has corrupted a code. Return None if it has not."""
     if is_error_value(code):
-        return _('"{code}" is a formula error, not a code').format(code=code)
+        return _(t'"{code}" is a formula error, not a code')
     for pattern, message in (
         (_DATE, _("converted the code to the date")),
         (_EXPONENT, _("shortened the code to")),
@@ -181,8 +181,8 @@ def corruption_of(code: str) -> Message | None:
     ):
         if pattern.fullmatch(code.strip()):
             return _(
-                'a spreadsheet has {reason} "{code}"; format the column as text and enter the code again'
-            ).format(reason=message, code=code)
+                t'a spreadsheet has {message} "{code}"; format the column as text and enter the code again'
+            )
     return None
 
 
@@ -213,10 +213,7 @@ def _table(head: SheetRow, lines: Iterable[SheetRow], name_of: NameOf, needed: S
             duplicates = ", ".join(
                 f"«{cell.strip()}»" for cell, other in zip(head.cells, names, strict=True) if other == name
             )
-            raise TableError(
-                _("the column {name} appears twice: {duplicates}").format(name=name, duplicates=duplicates),
-                head.number,
-            )
+            raise TableError(_(t"the column {name} appears twice: {duplicates}"), head.number)
     unknown = [
         cell.strip()[:_MAX_HEADER_CHARACTERS]
         for cell, name in zip(head.cells, names, strict=True)
@@ -225,9 +222,7 @@ def _table(head: SheetRow, lines: Iterable[SheetRow], name_of: NameOf, needed: S
     for name in needed:
         if name not in names:
             others = f" ({', '.join(unknown)[:200]}?)" if unknown else ""
-            raise TableError(
-                _("the column {name} is missing{others}").format(name=name, others=others), head.number
-            )
+            raise TableError(_(t"the column {name} is missing{others}"), head.number)
     return Table(
         head=head,
         columns={name: index for index, name in enumerate(names) if name is not None},

@@ -17,7 +17,7 @@ class TableError(Exception):
     def __init__(self, message: Message, line: int | None = None) -> None:
         super().__init__(message.en)
         if line is not None:
-            message = _("line {line}: {reason}").format(line=line, reason=message)
+            message = _(t"line {line}: {message}")
         self.ru, self.en = message
         self.line = line
 
@@ -27,15 +27,8 @@ def no_table() -> TableError:
 
 
 def too_many_rows() -> TableError:
-    return TableError(
-        _("the table has more than {max_table_rows} rows: split it into parts").format(
-            max_table_rows=MAX_TABLE_ROWS
-        )
-    )
+    return TableError(_(t"the table has more than {MAX_TABLE_ROWS} rows: split it into parts"))
 
 
 def too_many_columns(line: int) -> TableError:
-    return TableError(
-        _("the table has more than {max_table_columns} columns").format(max_table_columns=MAX_TABLE_COLUMNS),
-        line,
-    )
+    return TableError(_(t"the table has more than {MAX_TABLE_COLUMNS} columns"), line)

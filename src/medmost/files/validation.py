@@ -125,7 +125,7 @@ def unwrap_type(kind: Any, value: Any = None) -> Any:
 def suggest_spelling(keyword: str, allowed: Iterable[str]) -> Message:
     """Return a spelling suggestion in both languages, or empty strings if no allowed value is similar."""
     matches = get_close_matches(keyword, list(allowed), 1)
-    return _(' (did you mean "{suggestion}"?)').format(suggestion=matches[0]) if matches else EMPTY
+    return _(t' (did you mean "{matches[0]}"?)') if matches else EMPTY
 
 
 def values_of(kind: Any) -> list[str]:
@@ -147,7 +147,7 @@ def validate_file[T: msgspec.Struct](source: YamlSource, root: type[T]) -> T:
 
 
 def _library_error(error: msgspec.ValidationError) -> Message:
-    return _("{error}").format(error=str(error))
+    return _(t"{str(error)}")
 
 
 def combine_errors(errors: Sequence[Fatal]) -> Fatal:
@@ -170,7 +170,7 @@ def _to_error(source: YamlSource, violation: SchemaViolation) -> Fatal:
             ),
         )
     if violation.what == "missing":
-        message = _('the required keyword "{key}" is missing').format(key=key)
+        message = _(t'the required keyword "{key}" is missing')
         return source.error(source.codes.rule, source.line(_format_path(parent_path)), field, message)
     message = _explain_value(violation)
     return source.error(source.codes.rule, source.line(_format_path(violation.path)), field, message)
@@ -187,14 +187,12 @@ def _explain_value(violation: SchemaViolation) -> Message:
     if isinstance(value, str) and (allowed := values_of(kind)):
         message = suggest_spelling(value, allowed)
         choices = ", ".join(allowed)
-        return _('unknown value "{value}"{reason}; allowed: {choices}').format(
-            value=value, reason=message, choices=choices
-        )
+        return _(t'unknown value "{value}"{message}; allowed: {choices}')
     expected = [_TYPE_NAMES[plain_type] for plain_type in _plain_types(violation.kind)]
     actual = _TYPE_NAMES[type(value)]
     if actual not in expected:
         message = join(_(" or "), expected)
-        return _("expected {reason}, found {actual}").format(reason=message, actual=actual)
+        return _(t"expected {message}, found {actual}")
     if value == "":
         return _("the text must not be empty")
     try:

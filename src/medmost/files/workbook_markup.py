@@ -122,9 +122,7 @@ def _check_unpacked_size(archive: zipfile.ZipFile) -> None:
 
 def _too_large() -> TableError:
     return TableError(
-        _("the unpacked workbook is larger than {max_table_bytes}: split it into parts").format(
-            max_table_bytes=megabytes(MAX_TABLE_BYTES)
-        )
+        _(t"the unpacked workbook is larger than {megabytes(MAX_TABLE_BYTES)}: split it into parts")
     )
 
 
@@ -152,9 +150,9 @@ class _Size:
             extent = f"{self._rows} × {self._columns}"
             raise TableError(
                 _(
-                    "the workbook has more than {max_workbook_cells} cells, including empty ones (a sheet "
-                    "is {extent}): delete the values far outside the table, or save it as CSV"
-                ).format(max_workbook_cells=MAX_WORKBOOK_CELLS, extent=extent)
+                    t"the workbook has more than {MAX_WORKBOOK_CELLS} cells, including empty ones (a sheet "
+                    t"is {extent}): delete the values far outside the table, or save it as CSV"
+                )
             )
 
     def add_text(self, characters: int) -> None:

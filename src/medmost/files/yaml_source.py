@@ -122,13 +122,8 @@ class YamlSource:
     def error(self, code: str, line: int, field: str, message: Message) -> Fatal:
         """Return an error whose message is prefixed with the file, line and field."""
         file = line.file if isinstance(line, SourceLine) else self.path
-        field_text = _(", field {field}").format(field=field) if field else EMPTY
-        return Fatal(
-            code,
-            _("{file}, line {line:d}{field}: {reason}").format(
-                file=file, line=line, field=field_text, reason=message
-            ),
-        )
+        field_text = _(t", field {field}") if field else EMPTY
+        return Fatal(code, _(t"{file}, line {line:d}{field_text}: {message}"))
 
     def _compose(self, path: Path) -> Node:
         text = ""
@@ -141,23 +136,16 @@ class YamlSource:
             line = mark.line + 1 if mark else 1
             message = invalid_character_hint("\n".join(text.splitlines()[max(0, line - 2) : line]), tabs=True)
             raise self.error(
-                self.codes.syntax,
-                line,
-                "",
-                _("invalid YAML: {problem}{reason}").format(problem=error.problem, reason=message),
+                self.codes.syntax, line, "", _(t"invalid YAML: {error.problem}{message}")
             ) from None
         except OSError as error:
             raise self.error(self.codes.syntax, 1, "", reason(path, error, internal=True)) from None
         except (UnicodeDecodeError, YAMLError) as error:
             kind = type(error).__name__
-            raise self.error(
-                self.codes.syntax, 1, "", _("the file cannot be read ({kind})").format(kind=kind)
-            ) from None
+            raise self.error(self.codes.syntax, 1, "", _(t"the file cannot be read ({kind})")) from None
         if not isinstance(node, MappingNode):
             message = self.codes.subject
-            raise self.error(
-                self.codes.syntax, 1, "", _("the file contains no {reason} definition").format(reason=message)
-            )
+            raise self.error(self.codes.syntax, 1, "", _(t"the file contains no {message} definition"))
         return node
 
     def _check_structure(self, text: str) -> None:
@@ -173,12 +161,7 @@ class YamlSource:
 
     def _check_limits(self, node: Node | yaml.Event, depth: int, count: int) -> None:
         if depth > self.max_depth:
-            raise self._error_at(
-                node,
-                _("nested too deeply (more than {max_yaml_depth} levels)").format(
-                    max_yaml_depth=self.max_depth
-                ),
-            )
+            raise self._error_at(node, _(t"nested too deeply (more than {self.max_depth} levels)"))
         self._check_count(node, count)
 
     def _check_count(self, node: Node | yaml.Event, count: int) -> None:
@@ -186,9 +169,9 @@ class YamlSource:
             raise self._error_at(
                 node,
                 _(
-                    "the file has more than {max_yaml_values} values: move long code tables to "
-                    "kinds/crosswalks/"
-                ).format(max_yaml_values=MAX_YAML_VALUES),
+                    t"the file has more than {MAX_YAML_VALUES} values: move long code tables to "
+                    t"kinds/crosswalks/"
+                ),
             )
 
     def _plain(self, node: Node, depth: int = 0) -> Any:
@@ -209,7 +192,7 @@ class YamlSource:
                     self.codes.syntax,
                     key_node.start_mark.line + 1,
                     "",
-                    _('the key "{name}" is defined twice').format(name=name),
+                    _(t'the key "{name}" is defined twice'),
                 )
             plain[name] = self._plain(child, depth + 1)
         return plain
@@ -218,10 +201,7 @@ class YamlSource:
         self._characters += len(node.value)
         if self._characters > MAX_FILE_BYTES:
             raise self._error_at(
-                node,
-                _("the file is larger than {max_file_bytes} after its aliases are expanded").format(
-                    max_file_bytes=megabytes(MAX_FILE_BYTES)
-                ),
+                node, _(t"the file is larger than {megabytes(MAX_FILE_BYTES)} after its aliases are expanded")
             )
         return str(node.value)
 
@@ -254,7 +234,7 @@ class ForeignYaml(YamlSource):
 
     def _check_count(self, node: Node | yaml.Event, count: int) -> None:
         if count > MAX_SPECIFICATION_VALUES:
-            message = _("the file has more than {count} values").format(count=MAX_SPECIFICATION_VALUES)
+            message = _(t"the file has more than {MAX_SPECIFICATION_VALUES} values")
             raise self._error_at(node, message)
 
     def _scalar(self, node: ScalarNode) -> Any:

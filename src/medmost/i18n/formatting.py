@@ -346,4 +346,4 @@ def describe_estimate(count: int, margin: int) -> Message:
 
     if count <= margin:
         return _("fewer than {count}").format(count=number(count + margin))
-    return _("about {count}").format(count=number(count))
+    return _(t"about {number(count)}")

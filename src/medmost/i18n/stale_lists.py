@@ -8,7 +8,5 @@ def describe_delay(age_seconds: float, last_error: str | None, lang: Lang) -> st
     """Return a sentence about the age of a list and its last error."""
     age = duration(age_seconds, lang)
     if not last_error:
-        return _("Last read to the end {age} ago; no request has failed since.").format(age=age).text(lang)
-    return (
-        _("Last read to the end {age} ago; last error: {code}.").format(age=age, code=last_error).text(lang)
-    )
+        return _(t"Last read to the end {age} ago; no request has failed since.").text(lang)
+    return _(t"Last read to the end {age} ago; last error: {last_error}.").text(lang)

@@ -74,7 +74,7 @@ def _apply(rule: KindRule, amendment: Amendment) -> KindRule:
         if any(inner.name == row for inner in rows):
             fields[number] = msgspec.structs.replace(field, rows=rows)
             return msgspec.structs.replace(rule, fields=tuple(fields))
-    raise _amendment_error(_("unknown field {field}").format(field=amendment.field))
+    raise _amendment_error(_(t"unknown field {amendment.field}"))
 
 
 def _apply_to_field[Rule: RowField](field: Rule, amendment: Amendment) -> Rule:
@@ -85,13 +85,11 @@ def _apply_to_field[Rule: RowField](field: Rule, amendment: Amendment) -> Rule:
 
 def _with_code[Rule: RowField](field: Rule, amendment: Amendment) -> Rule:
     if not field.codes:
-        raise _amendment_error(_("the field {field} has no dictionary").format(field=amendment.field))
+        raise _amendment_error(_(t"the field {amendment.field} has no dictionary"))
     current_code = code_of(field, amendment.side, amendment.value)
     target_code = code_of(field, amendment.side.other, amendment.means)
     if current_code is not None and current_code != target_code:
-        raise _amendment_error(
-            _('"{amendment}" already has a different meaning').format(amendment=amendment.value)
-        )
+        raise _amendment_error(_(t'"{amendment.value}" already has a different meaning'))
     if current_code is not None and amendment.value in map(
         str, field.codes[current_code].wire(amendment.side)
     ):
@@ -121,7 +119,7 @@ def _with_another_value[Rule: RowField](field: Rule, amendment: Amendment, code:
 
 def _with_new_code[Rule: RowField](field: Rule, amendment: Amendment) -> Rule:
     if not amendment.means.strip():
-        raise _amendment_error(_('specify what "{amendment}" means').format(amendment=amendment.value))
+        raise _amendment_error(_(t'specify what "{amendment.value}" means'))
     wire: Any = {
         amendment.side.value: _wire_value(field, amendment.side, amendment.value),
         amendment.side.other.value: _wire_value(field, amendment.side.other, amendment.means),
@@ -163,7 +161,7 @@ def _order_with(field: FieldRule, code: str, before: str | None) -> dict[str, tu
 def _with_path[Rule: RowField](field: Rule, amendment: Amendment) -> Rule:
     location = field.location(amendment.side)
     if location is None:
-        raise _amendment_error(_("the field {field} is not mapped in this system").format(field=field.name))
+        raise _amendment_error(_(t"the field {field.name} is not mapped in this system"))
     if location.at == amendment.value:
         return field
     also = tuple(at for at in (location.at, *location.also) if at != amendment.value)
@@ -174,10 +172,10 @@ def _with_path[Rule: RowField](field: Rule, amendment: Amendment) -> Rule:
 def _with_format[Rule: RowField](field: Rule, amendment: Amendment) -> Rule:
     location = field.location(amendment.side)
     if location is None or amendment.value not in LENSES:
-        raise _amendment_error(_("unknown format {amendment}").format(amendment=amendment.value))
+        raise _amendment_error(_(t"unknown format {amendment.value}"))
     changed: Any = {amendment.side.value: msgspec.structs.replace(location, form=amendment.value)}
     return msgspec.structs.replace(field, **changed)
 
 
 def _amendment_error(message: Message) -> Fatal:
-    return Fatal("MM-MAP-AMEND", _("invalid change to the field mapping: {reason}").format(reason=message))
+    return Fatal("MM-MAP-AMEND", _(t"invalid change to the field mapping: {message}"))

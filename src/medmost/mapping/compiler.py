@@ -166,7 +166,7 @@ class KindMapping:
             except BadValue as error:
                 hints.append(_input_hint(lens, error))
         message = hints[0] if hints else _("a list cannot be edited here: change it in the system itself")
-        raise Fatal("MM-MAP-VALUE", _("{title}: {reason}").format(title=rule.title, reason=message))
+        raise Fatal("MM-MAP-VALUE", _(t"{rule.title}: {message}"))
 
     def source(self, side: Side) -> str:
         """Return the generated Python source of a side's reader and writer."""
@@ -188,10 +188,10 @@ def _normalize_input(text: str, lens: Lens) -> str:
 def _input_hint(lens: Lens, error: BadValue) -> Message:
     """Return a hint about valid input, in Russian and English."""
     if lens.canon == "code":
-        return _("choose one of the values: {allowed}").format(allowed=error.allowed)
+        return _(t"choose one of the values: {error.allowed}")
     if error.args[0] == "range" and lens.canon in ("date", "time", "moment", "instant"):
         return _("this date or time does not exist")
-    return _("invalid value; expected: {lens}").format(lens=lens.description)
+    return _(t"invalid value; expected: {lens.description}")
 
 
 def _titles(rule: KindRule) -> dict[str, Message]:

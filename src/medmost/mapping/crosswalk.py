@@ -81,9 +81,7 @@ def parse_crosswalk(path: Path, table: Table) -> CrosswalkTable:
             raise table_error(
                 path,
                 table.head.number,
-                _('the column "{header}" looks like {name}: rename it to {name} or remove it').format(
-                    header=header, name=name
-                ),
+                _(t'the column "{header}" looks like {name}: rename it to {name} or remove it'),
             )
     codes: dict[str, CodeRule] = {}
     titles: dict[str, str] = {}
@@ -92,7 +90,7 @@ def parse_crosswalk(path: Path, table: Table) -> CrosswalkTable:
     for line in table.lines:
         code, rule = _row(path, table, line, taken, numbers)
         if code in codes:
-            raise table_error(path, line.number, _('the code "{code}" appears twice').format(code=code))
+            raise table_error(path, line.number, _(t'the code "{code}" appears twice'))
         codes[code] = rule
         titles[code] = " ".join(table.cell(line, "title").split())
     return CrosswalkTable(path.stem, path, codes, titles, tuple(sheet.name for sheet in table.other_sheets))
@@ -124,11 +122,7 @@ def _row(
     for column in ("code", *SIDES):
         for cell in _codes(table, line, column, numbers):
             if corruption := corruption_of(cell):
-                raise table_error(
-                    path,
-                    number,
-                    _("column {column}: {corruption}").format(column=column, corruption=corruption),
-                )
+                raise table_error(path, number, _(t"column {column}: {corruption}"))
     code = "|".join(_codes(table, line, "code", numbers))
     wire_by_side = {}
     for side in SIDES:
@@ -136,22 +130,10 @@ def _row(
         codes = _codes(table, line, side, numbers)
         for value in codes:
             if not value or not code or (as_number and not value.isdigit()):
-                raise table_error(
-                    path,
-                    number,
-                    _('missing or invalid code in the column {system}: "{value}"').format(
-                        system=side, value=value
-                    ),
-                )
+                raise table_error(path, number, _(t'missing or invalid code in the column {side}: "{value}"'))
             if (side, value) in taken:
                 other = taken[side, value]
-                raise table_error(
-                    path,
-                    number,
-                    _('"{value}" ({system}) is already mapped to "{other}"').format(
-                        value=value, system=side, other=other
-                    ),
-                )
+                raise table_error(path, number, _(t'"{value}" ({side}) is already mapped to "{other}"'))
             taken[side, value] = code
         wire: list[Wire] = [int(value) if as_number else value for value in codes]
         wire_by_side[side] = wire[0] if len(wire) == 1 else Forms(writes=wire[0], reads=tuple(wire[1:]))
@@ -185,15 +167,13 @@ def _with_table[F: RowField](
     line = source.line(f"{where}.crosswalk")
     if name not in tables:
         close = get_close_matches(name, tables, 1)
-        guess = _(' (did you mean "{close}"?)').format(close=close[0]) if close else EMPTY
+        guess = _(t' (did you mean "{close[0]}"?)') if close else EMPTY
         available = ", ".join(tables)
         raise source.error(
             "MM-MAP-CROSSWALK",
             line,
             field.name,
-            _('unknown crosswalk "{name}"{guess}; allowed: {available}').format(
-                name=name, guess=guess, available=available
-            ),
+            _(t'unknown crosswalk "{name}"{guess}; allowed: {available}'),
         )
     if field.codes:
         raise source.error(
@@ -205,15 +185,10 @@ def _with_table[F: RowField](
     if not tables[name].codes:
         file = tables[name].file
         raise source.error(
-            "MM-MAP-CROSSWALK",
-            line,
-            field.name,
-            _('the crosswalk "{name}" is empty: add rows to {file}').format(name=name, file=file),
+            "MM-MAP-CROSSWALK", line, field.name, _(t'the crosswalk "{name}" is empty: add rows to {file}')
         )
     return msgspec.structs.replace(field, codes=tables[name].codes)
 
 
 def table_error(path: Path, line: int, message: Message) -> Fatal:
-    return Fatal(
-        "MM-MAP-CROSSWALK", _("{path}, line {line}: {reason}").format(path=path, line=line, reason=message)
-    )
+    return Fatal("MM-MAP-CROSSWALK", _(t"{path}, line {line}: {message}"))

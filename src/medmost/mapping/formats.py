@@ -214,7 +214,7 @@ def with_text(lens: Lens) -> Lens:
         return wire if read(wire) == value else value
 
     return msgspec.structs.replace(
-        lens, read=read, write=write, description=_("{format} or free text").format(format=lens.description)
+        lens, read=read, write=write, description=_(t"{lens.description} or free text")
     )
 
 

@@ -110,9 +110,7 @@ def _load_builtin(path: Path) -> tuple[KindMapping, YamlSource]:
 def _duplicate_file_error(path: Path) -> Fatal:
     return Fatal(
         "MM-MAP-RULE",
-        _("{path}, line 1: another file in the directory defines this data type; keep only one").format(
-            path=path
-        ),
+        _(t"{path}, line 1: another file in the directory defines this data type; keep only one"),
     )
 
 

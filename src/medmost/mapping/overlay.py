@@ -110,8 +110,9 @@ def _wrong_base_error(over: YamlSource, expected: str) -> Fatal:
         over.line("$.extends"),
         "",
         _(
-            'the overlay "{path}" can extend only the data type with the same name; allowed: {expected}'
-        ).format(path=over.path.name, expected=expected),
+            t'the overlay "{over.path.name}" can extend only the data type with the same name; allowed: '
+            t"{expected}"
+        ),
     )
 
 

@@ -91,7 +91,7 @@ def try_record(mapping: KindMapping, side: Side, doc: Any, text: str = "") -> Re
     `text` is the file's content, which is used to find line numbers.
     """
     if is_too_deep(doc):
-        message = _("the record is nested more than {max_depth} levels deep").format(max_depth=MAX_DEPTH)
+        message = _(t"the record is nested more than {MAX_DEPTH} levels deep")
         raise Fatal("MM-CLI-FILE", message)
     reading = mapping.read(side, doc)
     invalid = {_top(problem.field) for problem in reading.errors}
@@ -146,7 +146,7 @@ def _step(
         lens = None if rule.rows or rule.codes else lens_of(rule, side)
         step.format_ru = lens.description.ru if lens is not None else ""
         if step.at != source.at:
-            step.note_ru, step.note_en = _('read from "{at}"').format(at=step.at)
+            step.note_ru, step.note_en = _(t'read from "{step.at}"')
     if target is None:
         step.note_ru, step.note_en = _("the other system has no such field")
     elif not target.writes:

@@ -130,10 +130,7 @@ def decode[R: Request[Any]](request: type[R], args: dict[str, Any]) -> R:
         decoded: R = msgspec.convert(args, request, strict=False)
     except msgspec.ValidationError as error:
         raise Fatal(
-            "MM-CLI-OPERATION",
-            _("invalid arguments for the operation {operation}: {error}").format(
-                operation=request.operation, error=error
-            ),
+            "MM-CLI-OPERATION", _(t"invalid arguments for the operation {request.operation}: {error}")
         ) from error
     return decoded
 

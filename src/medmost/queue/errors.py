@@ -37,9 +37,9 @@ def broker_unavailable(broker: str, reason: str) -> Transient:
     return Transient(
         "MM-QUEUE-LOST",
         _(
-            "{broker} is unavailable ({reason}): deliveries are read directly from the state database, and "
-            "no data is lost"
-        ).format(broker=broker, reason=reason),
+            t"{broker} is unavailable ({reason}): deliveries are read directly from the state database, and "
+            t"no data is lost"
+        ),
     )
 
 
@@ -47,9 +47,9 @@ def access_denied(broker: str) -> Transient:
     return Transient(
         "MM-QUEUE-ACCESS",
         _(
-            "{broker} rejected the username or password: check queue.url; "
-            "until then, deliveries are read directly from the state database"
-        ).format(broker=broker),
+            t"{broker} rejected the username or password: check queue.url; until then, deliveries are read "
+            t"directly from the state database"
+        ),
     )
 
 
@@ -57,16 +57,15 @@ def permission_denied(broker: str, permission: str) -> Transient:
     return Transient(
         "MM-QUEUE-ACCESS",
         _(
-            "{broker}: the user in queue.url is missing a permission ({permission}); "
-            "until it is granted, deliveries are read directly from the state database"
-        ).format(broker=broker, permission=permission),
+            t"{broker}: the user in queue.url is missing a permission ({permission}); until it is granted, "
+            t"deliveries are read directly from the state database"
+        ),
     )
 
 
 def unsupported_mechanism(broker: str) -> Transient:
     return Transient(
-        "MM-QUEUE-ACCESS",
-        _("{broker} does not support the configured SASL mechanism: check queue.sasl").format(broker=broker),
+        "MM-QUEUE-ACCESS", _(t"{broker} does not support the configured SASL mechanism: check queue.sasl")
     )
 
 
@@ -74,8 +73,9 @@ def queue_full(broker: str) -> Transient:
     return Transient(
         "MM-QUEUE-FULL",
         _(
-            "{broker} is full and is rejecting messages: deliveries are read directly from the state database"
-        ).format(broker=broker),
+            t"{broker} is full and is rejecting messages: deliveries are read directly from the state "
+            t"database"
+        ),
     )
 
 

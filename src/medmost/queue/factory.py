@@ -35,6 +35,4 @@ def _ssl_context(ca: str) -> ssl.SSLContext:
     try:
         return client_context(cafile=ca or None)
     except (OSError, ssl.SSLError) as error:
-        raise Fatal(
-            "MM-QUEUE-CA", _("queue.ca: the file {path} contains no certificates").format(path=Path(ca))
-        ) from error
+        raise Fatal("MM-QUEUE-CA", _(t"queue.ca: the file {Path(ca)} contains no certificates")) from error

@@ -160,8 +160,6 @@ def _listen(host: str, port: int) -> socket.socket:
         listener.close()
         raise Fatal(
             "MM-WEB-PORT",
-            _("the console cannot listen on {host}:{port} ({reason}): set another console.port").format(
-                host=host, port=port, reason=error.strerror
-            ),
+            _(t"the console cannot listen on {host}:{port} ({error.strerror}): set another console.port"),
         ) from error
     return listener

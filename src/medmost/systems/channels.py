@@ -107,9 +107,7 @@ class NoChannel:
 
 
 def _no_channel_error(kind: str) -> Refused:
-    message = _("{kind} is not exchanged with Gosuslugi: its channel in systems.toml is none").format(
-        kind=kind
-    )
+    message = _(t"{kind} is not exchanged with Gosuslugi: its channel in systems.toml is none")
     return Refused("MM-CHANNEL-NONE", message, said="MM-CHANNEL-NONE", reason=message.ru)
 
 

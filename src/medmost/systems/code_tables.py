@@ -33,7 +33,5 @@ def read_codes(
     rows = ([table.cell(line, column).strip() for column in columns] for line in table.lines)
     rows_by_key = {key: values for key, *values in rows}
     if missing := ", ".join(key for key in required_keys if key not in rows_by_key):
-        raise Fatal(
-            error_code, _("{file}: required rows are missing: {missing}").format(file=file, missing=missing)
-        )
+        raise Fatal(error_code, _(t"{file}: required rows are missing: {missing}"))
     return rows_by_key

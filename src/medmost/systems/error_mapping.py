@@ -73,18 +73,14 @@ def error_for_status(
     """Return the exception for an unexpected HTTP status."""
     message = SYSTEM_NAMES[side]
     if status == 401:
-        return Transient(
-            "MM-SYS-TOKEN",
-            _("{reason} rejected a newly issued token").format(reason=message),
-            arrived=False,
-        )
+        return Transient("MM-SYS-TOKEN", _(t"{message} rejected a newly issued token"), arrived=False)
     if status == 429:
         return rate_limit_error(side, retry_after)
     # Some systems use status 500 even for version conflicts, so a recognized error code takes precedence.
     if status in (408, 425) or (status >= 500 and remote_error.means is None):
         return server_error(side, status, retry_after)
     if status < 400:
-        return invalid_response_error(side, _("unexpected response status {status}").format(status=status))
+        return invalid_response_error(side, _(t"unexpected response status {status}"))
     if remote_error.means == "wait":
         return retry_later_error(side, retry_after)
     # Status 423 means that a user has locked the record.
@@ -94,10 +90,7 @@ def error_for_status(
         return stale_error(side)
     if status == 403 and remote_error.means is None:
         return Fatal(
-            "MM-SYS-DENIED",
-            _("{message} denied access ({code}): {reason}").format(
-                message=message, code=remote_error.code, reason=remote_error.reason
-            ),
+            "MM-SYS-DENIED", _(t"{message} denied access ({remote_error.code}): {remote_error.reason}")
         )
     return rejection_error(side, remote_error)
 
@@ -116,9 +109,7 @@ def explained(error: Transient, code: str, text: str) -> Transient:
 
 def stale_error(side: Side) -> Stale:
     """Return the error for a write whose expected version is not the record's current version."""
-    return Stale(
-        "MM-SYS-STALE", _("{system}: the record was modified concurrently").format(system=system_title(side))
-    )
+    return Stale("MM-SYS-STALE", _(t"{system_title(side)}: the record was modified concurrently"))
 
 
 def is_rejection(error: MedmostError) -> bool:
@@ -145,7 +136,7 @@ def rejection_error(side: Side, remote_error: RemoteError) -> Refused:
     """Return the error for a request that the system rejected permanently."""
     return Refused(
         "MM-SYS-REFUSED",
-        _("{system} rejected the request ({code})").format(system=system_title(side), code=remote_error.code),
+        _(t"{system_title(side)} rejected the request ({remote_error.code})"),
         said=remote_error.code,
         reason=remote_error.reason,
         field=remote_error.field,
@@ -168,9 +159,7 @@ def missing_api_error(side: Side, status: int) -> Transient:
     """Return the error for a request that a gateway rejected because the system's API is not behind it."""
     return GatewayError(
         "MM-SYS-UNREACHABLE",
-        _("the API of {system} is not available at the configured address (status {status})").format(
-            system=system_title(side), status=status
-        ),
+        _(t"the API of {system_title(side)} is not available at the configured address (status {status})"),
         arrived=False,
     )
 
@@ -216,9 +205,7 @@ def server_error(side: Side, status: int, retry_after: float | None = None) -> T
     """Return the error for a status that reports a failure of the system or its gateway."""
     error_class = {502: BadGateway, 503: ServiceUnavailable, 504: TimedOut}.get(status, Transient)
     error = error_class(
-        "MM-SYS-DOWN",
-        _("{reason} failed with status {status}").format(reason=SYSTEM_NAMES[side], status=status),
-        retry_after=retry_after,
+        "MM-SYS-DOWN", _(t"{SYSTEM_NAMES[side]} failed with status {status}"), retry_after=retry_after
     )
     error.http_status = status
     return error
@@ -228,7 +215,7 @@ def breaker_open_error(side: Side, seconds: float, last_failure: MedmostError | 
     """Return the error for a request that was not sent because the circuit breaker is open."""
     error = BreakerOpen(
         "MM-SYS-BREAKER",
-        _("calls to {system} are paused after failures").format(system=system_title(side)),
+        _(t"calls to {system_title(side)} are paused after failures"),
         retry_after=seconds,
         arrived=False,
     )
@@ -240,7 +227,7 @@ def local_limit_error(side: Side | Message) -> Transient:
     """Return the error for a request that local limits delayed past its deadline. Nothing was sent."""
     return Transient(
         "MM-SYS-BUSY",
-        _("the configured rate limit for {system} has been reached").format(system=system_title(side)),
+        _(t"the configured rate limit for {system_title(side)} has been reached"),
         arrived=False,
     )
 
@@ -249,7 +236,7 @@ def rate_limit_error(side: Side | Message, retry_after: float | None) -> Transie
     """Return the error for a request that exceeds the system's rate limit."""
     return Transient(
         "MM-SYS-LIMIT",
-        _("{system} reported too many requests").format(system=system_title(side)),
+        _(t"{system_title(side)} reported too many requests"),
         retry_after=retry_after,
         arrived=False,
     )
@@ -263,7 +250,7 @@ def retry_later_error(side: Side, retry_after: float | None, refusal: Refused | 
     """
     return Transient(
         "MM-SYS-WAIT",
-        _("{system} asked to retry the request later").format(system=system_title(side)),
+        _(t"{system_title(side)} asked to retry the request later"),
         retry_after=retry_after,
         arrived=refusal is not None,
         refusal=refusal,
@@ -284,8 +271,9 @@ def too_large_error(side: Side, size: int) -> Transient:
     """Return the error for a response of at least `size` bytes, which exceeds the limit."""
     return Transient(
         RESPONSE_TOO_LARGE,
-        _("{system}: the response is too large (at least {size}, the limit is {max_response_bytes})").format(
-            system=system_title(side), size=megabytes(size), max_response_bytes=megabytes(MAX_RESPONSE_BYTES)
+        _(
+            t"{system_title(side)}: the response is too large (at least {megabytes(size)}, the limit is "
+            t"{megabytes(MAX_RESPONSE_BYTES)})"
         ),
     )
 
@@ -294,19 +282,14 @@ def wrong_environment_error(side: Side, found: str, expected: str) -> Fatal:
     """Return the error for a system that reports a different environment than the configured one."""
     return Fatal(
         "MM-SYS-ENVIRONMENT",
-        _("{system} reports environment `{found}` instead of `{expected}`: check base_url").format(
-            system=system_title(side), found=found, expected=expected
-        ),
+        _(t"{system_title(side)} reports environment `{found}` instead of `{expected}`: check base_url"),
     )
 
 
 def credentials_error(side: Side, remote_error: RemoteError) -> Fatal:
     """Return the error for a rejected authentication request."""
     return Fatal(
-        "MM-SYS-CREDENTIALS",
-        _("{system} rejected the credentials ({code})").format(
-            system=system_title(side), code=remote_error.code
-        ),
+        "MM-SYS-CREDENTIALS", _(t"{system_title(side)} rejected the credentials ({remote_error.code})")
     )
 
 

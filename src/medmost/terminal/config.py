@@ -38,30 +38,26 @@ def print_config_warnings(config: Config) -> None:
     from medmost.config.validation import unusual_webhook_secrets
 
     for variable, suggestion in misspelled_variables(config, os.environ).items():
-        warn(
-            _("The variable {variable} has no effect: the setting is called {suggestion}").format(
-                variable=variable, suggestion=suggestion
-            )
-        )
+        warn(_(t"The variable {variable} has no effect: the setting is called {suggestion}"))
     for name in unusual_webhook_secrets(config):
         warn(
             _(
-                "{name}: the secret is not in the format whsec_ followed by base64; "
-                "if the system rejects it, no webhooks will be sent"
-            ).format(name=name)
+                t"{name}: the secret is not in the format whsec_ followed by base64; if the system rejects "
+                t"it, no webhooks will be sent"
+            )
         )
 
 
 def print_restart_warning(files: list[str]) -> None:
     """Name the files, if any, that have changed since the running service loaded them."""
     if len(files) == 1:
-        warn(_("{file} has changed. Restart medmost to apply it.").format(file=files[0]))
+        warn(_(t"{files[0]} has changed. Restart medmost to apply it."))
     elif files:
-        warn(_("{files} have changed. Restart medmost to apply them.").format(files=", ".join(files)))
+        warn(_(t"{', '.join(files)} have changed. Restart medmost to apply them."))
 
 
 def warn(message: Message) -> None:
     """Print a warning to stderr."""
-    from medmost.terminal.output import err, localized  # slow to import and rarely needed
+    from medmost.terminal.output import err  # slow to import and rarely needed
 
-    err.print(localized(message), markup=False)
+    err.print(message, markup=False)

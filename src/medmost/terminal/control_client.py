@@ -60,9 +60,9 @@ def message_line(message: dict[str, Any]) -> bytes:
         raise Fatal(
             "MM-CLI-SIZE",
             _(
-                "the command or its response exceeds {limit_mb} MB: split the data into smaller parts, or "
-                "stop medmost and run the command again"
-            ).format(limit_mb=limit_mb),
+                t"the command or its response exceeds {limit_mb} MB: split the data into smaller parts, or "
+                t"stop medmost and run the command again"
+            ),
         )
     return line + b"\n"
 

@@ -175,11 +175,7 @@ def finish(
     else:
         as_json(result)
     if limit and isinstance(result, list) and len(result) >= limit:
-        err.print(
-            localized(
-                _("Showing the first {count}. There may be more; see --limit").format(count=len(result))
-            )
-        )
+        err.print(_(t"Showing the first {len(result)}. There may be more; see --limit"))
     raise typer.Exit(code)
 
 

@@ -34,11 +34,7 @@ def parse_email(text: str) -> str:
     if not at or not name:
         raise InvalidAddress(_("there is no @ between the name and the domain: anna@example.ru"))
     if non_ascii := next((char for char in text if not char.isascii()), ""):
-        raise InvalidAddress(
-            _("`{non_ascii}` is not a Latin letter; enter the address in Latin letters").format(
-                non_ascii=non_ascii
-            )
-        )
+        raise InvalidAddress(_(t"`{non_ascii}` is not a Latin letter; enter the address in Latin letters"))
     if "." not in domain.strip("."):
         raise InvalidAddress(
             _("enter the full domain after the @, such as {domain}.ru").format(domain=domain or "example")
@@ -73,9 +69,9 @@ def parse_phone(text: str) -> str:
     if len(digits) != _RU_DIGITS if digits.startswith("7") else not _RU_DIGITS <= len(digits) <= _MAX_DIGITS:
         raise InvalidAddress(
             _(
-                "the number has {count} digits; expected {ru_digits} including the country code: +7 916 "
-                "123-45-67"
-            ).format(count=len(digits), ru_digits=_RU_DIGITS)
+                t"the number has {len(digits)} digits; expected {_RU_DIGITS} including the country code: +7 "
+                t"916 123-45-67"
+            )
         )
     return f"+{digits}"
 

@@ -43,10 +43,7 @@ def resolve_kinds(app: App, kind: str | None) -> list[str]:
     name = kind if kind in app.context.mappings else _kind_by_title(app, kind)
     if name is None:
         allowed = ", ".join(app.context.mappings)
-        raise Fatal(
-            "MM-CLI-KIND",
-            _("no such data type: {kind}; expected one of {allowed}").format(kind=kind, allowed=allowed),
-        )
+        raise Fatal("MM-CLI-KIND", _(t"no such data type: {kind}; expected one of {allowed}"))
     return [name]
 
 

@@ -59,7 +59,7 @@ class RuleErrors:
         """Return an error for the line of `where`, which is a path in the file."""
         listed = ", ".join(str(value) for value in allowed)
         if listed:
-            message = _("{reason}; allowed: {listed}").format(reason=message, listed=listed)
+            message = _(t"{message}; allowed: {listed}")
         return self.source.error("MM-MAP-RULE", self.source.line(where), field, message)
 
     def unknown(
@@ -72,12 +72,7 @@ class RuleErrors:
         allowed = list(allowed)
         near = suggest_spelling(keyword, allowed)
         listed = allowed if len(allowed) <= 40 else ()
-        return self.error(
-            where,
-            field,
-            _('unknown {reason} "{word}"{near}').format(reason=message, word=keyword, near=near),
-            listed,
-        )
+        return self.error(where, field, _(t'unknown {message} "{keyword}"{near}'), listed)
 
     def known(self, name: str, where: str, field: str = "") -> Iterator[Fatal]:
         names = [rule.name for rule in self.rule.fields]

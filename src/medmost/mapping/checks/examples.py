@@ -125,8 +125,9 @@ def _check_example(
             where,
             field.name,
             _(
-                '{system}: "{example}" is written as "{written}", but the example specifies "{wire}"{hint}'
-            ).format(system=side, example=example.value, written=written, wire=wire, hint=hint),
+                t'{side}: "{example.value}" is written as "{written}", but the example specifies '
+                t'"{wire}"{hint}'
+            ),
         )
 
 
@@ -139,9 +140,7 @@ def _check_round_trip(
         yield errors.error(
             where,
             field.name,
-            _('{system}: the value "{value}" is read back as "{read_back}" after it is written').format(
-                system=side, value=value, read_back=read_back
-            ),
+            _(t'{side}: the value "{value}" is read back as "{read_back}" after it is written'),
         )
 
 
@@ -160,11 +159,7 @@ def _check_read(
     if read != value or read.__class__ is not value.__class__:
         read, value = _distinguishable(read, value)
         yield errors.error(
-            where,
-            field.name,
-            _('{system}: "{wire}" is read as "{read}" instead of "{value}"{hint}').format(
-                system=side, wire=wire, read=read, value=value, hint=hint
-            ),
+            where, field.name, _(t'{side}: "{wire}" is read as "{read}" instead of "{value}"{hint}')
         )
 
 
@@ -181,7 +176,7 @@ class _Rejected:
     """
 
     def __init__(self, allowed: str) -> None:
-        expected = _("<invalid; expected: {allowed}>").format(allowed=describe_value_class(allowed))
+        expected = _(t"<invalid; expected: {describe_value_class(allowed)}>")
         self.ru, self.en = expected if allowed else _("<invalid>")
 
 
@@ -303,9 +298,9 @@ def _check_misplaced(
                 f"{where}[{index}].{side}",
                 field.name,
                 _(
-                    'the sample has this value at "{actual}", not at "{declared}"; if the record format has '
-                    "changed, add the old path to `or` or provide your own `sample`"
-                ).format(actual=actual, declared=declared),
+                    t'the sample has this value at "{actual}", not at "{declared}"; if the record format has '
+                    t"changed, add the old path to `or` or provide your own `sample`"
+                ),
             )
             return
 
@@ -349,9 +344,9 @@ def _mismatch_error(
         where,
         name,
         _(
-            'the example is "{example}", but the value in sample.{system} is "{read}": correct the example, '
-            "the sample or the path"
-        ).format(example=example, system=side, read=read),
+            t'the example is "{example}", but the value in sample.{side} is "{read}": correct the example, '
+            t"the sample or the path"
+        ),
     )
 
 
@@ -385,7 +380,5 @@ def _round_trip(
             yield errors.error(
                 at,
                 field.name,
-                _('{system}: the sample contains "{expected}", but the mapping writes "{written}"').format(
-                    system=side, expected=expected, written=written
-                ),
+                _(t'{side}: the sample contains "{expected}", but the mapping writes "{written}"'),
             )

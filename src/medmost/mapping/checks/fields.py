@@ -112,11 +112,11 @@ def _check_semantics(errors: RuleErrors, field: RowField, where: str) -> Iterato
         yield errors.error(
             f"{where}.data",
             field.name,
-            _("{fhir} describes the patient, so its data class cannot be none").format(fhir=field.fhir),
+            _(t"{field.fhir} describes the patient, so its data class cannot be none"),
             [data_class for data_class in DataClass if data_class is not DataClass.NONE],
         )
     if field.nsi is not None and normalize.oid(field.nsi) != field.nsi:
-        yield errors.error(f"{where}.nsi", field.name, _('"{nsi}" is not a valid OID').format(nsi=field.nsi))
+        yield errors.error(f"{where}.nsi", field.name, _(t'"{field.nsi}" is not a valid OID'))
 
 
 def _describe_mismatch(canons: set[str]) -> Message:
@@ -170,9 +170,7 @@ def _check_format(
         yield errors.unknown(where, field.name, pgettext("fields", "format"), form, LENSES)
     elif not LENSES[form].writes and writes:
         yield errors.error(
-            where.removesuffix(".as"),
-            field.name,
-            _('the format "{form}" is read-only: set writes: false').format(form=form),
+            where.removesuffix(".as"), field.name, _(t'the format "{form}" is read-only: set writes: false')
         )
 
 
@@ -185,27 +183,21 @@ def _check_dictionary(errors: RuleErrors, field: RowField, where: str) -> Iterat
             for wire in rule.wire(side):
                 text = normalize.text(str(wire))
                 if text is None:
-                    yield errors.error(
-                        at,
-                        field.name,
-                        _("the code's value for {system} must not be empty").format(system=side),
-                    )
+                    yield errors.error(at, field.name, _(t"the code's value for {side} must not be empty"))
                 elif (other_code := code_by_value.get(text.lower())) is not None:
                     yield errors.error(
                         errors.preferred_path(at, f"{where}.{other_code}"),
                         field.name,
-                        _('"{wire}" ({system}) is mapped to both "{other_code}" and "{code}"').format(
-                            wire=wire, system=side, other_code=other_code, code=code
-                        ),
+                        _(t'"{wire}" ({side}) is mapped to both "{other_code}" and "{code}"'),
                     )
                 elif text.lower() != code and text.lower() in field.codes:
                     yield errors.error(
                         at,
                         field.name,
                         _(
-                            '"{wire}" ({system}) matches the name of the code "{text}", but is listed under '
-                            '"{code}"'
-                        ).format(wire=wire, system=side, text=text.lower(), code=code),
+                            t'"{wire}" ({side}) matches the name of the code "{text.lower()}", but is listed '
+                            t'under "{code}"'
+                        ),
                     )
                 else:
                     code_by_value[text.lower()] = code
@@ -216,9 +208,9 @@ def _check_dictionary(errors: RuleErrors, field: RowField, where: str) -> Iterat
                 f"{where}.{code}",
                 field.name,
                 _(
-                    'invalid code "{code}": use lowercase Latin letters, digits, underscores and hyphens, '
-                    "starting with a letter"
-                ).format(code=code),
+                    t'invalid code "{code}": use lowercase Latin letters, digits, underscores and hyphens, '
+                    t"starting with a letter"
+                ),
             )
 
 
@@ -229,14 +221,14 @@ def _check_owner(errors: RuleErrors, field: FieldRule, where: str) -> Iterator[F
         yield errors.error(
             f"{where}.owner",
             field.name,
-            _("{source} is the field's source, so `owner` has no effect: remove it").format(source=source),
+            _(t"{source} is the field's source, so `owner` has no effect: remove it"),
         )
     sides = [side for side in BOTH if field.location(side) is not None]
     if source is None and field.owner is not None and len(sides) == 1:
         yield errors.error(
             errors.preferred_path(f"{where}.owner", f"{where}.{sides[0].other}"),
             field.name,
-            _("only {system} has the field, so `owner` has no effect: remove it").format(system=sides[0]),
+            _(t"only {sides[0]} has the field, so `owner` has no effect: remove it"),
         )
     if field.source is not None and errors.rule.source is not None:
         yield errors.error(
@@ -250,9 +242,7 @@ def _check_owner(errors: RuleErrors, field: FieldRule, where: str) -> Iterator[F
         yield errors.error(
             where,
             field.name,
-            _("the field's source is {source}, but the field is not mapped in that system").format(
-                source=source
-            ),
+            _(t"the field's source is {source}, but the field is not mapped in that system"),
         )
 
 
@@ -331,15 +321,9 @@ def style(errors: RuleErrors, field: FieldRule, where: str) -> Iterator[Fatal]:
     )
     for keyword, required, present, name in requirements:
         if required and not present:
-            yield errors.error(
-                where, field.name, _("style: {name} requires `{keyword}`").format(name=name, keyword=keyword)
-            )
+            yield errors.error(where, field.name, _(t"style: {name} requires `{keyword}`"))
         elif present and not required:
-            yield errors.error(
-                f"{where}.{keyword}",
-                field.name,
-                _("`{keyword}` requires style: {name}").format(keyword=keyword, name=name),
-            )
+            yield errors.error(f"{where}.{keyword}", field.name, _(t"`{keyword}` requires style: {name}"))
     if forward:
         yield from _check_order(errors, field, where)
     if follows and field.leader is not None:
@@ -357,33 +341,25 @@ def _check_order(errors: RuleErrors, field: FieldRule, where: str) -> Iterator[F
         at = f"{where}.order.{state}"
         yield from errors.codes(field, (state, *onward), at)
         if state in onward:
-            yield errors.error(
-                at, field.name, _('the state "{state}" cannot follow itself').format(state=state)
-            )
+            yield errors.error(at, field.name, _(t'the state "{state}" cannot follow itself'))
         omitted = [
             far for near in onward for far in field.order.get(near, ()) if far not in onward and far != state
         ]
         cyclic = [near for near in onward if state in field.order.get(near, ())]
         if cyclic:
             yield errors.error(
-                at,
-                field.name,
-                _('`order` contains a cycle: "{state}" and "{cyclic}" follow each other').format(
-                    state=state, cyclic=cyclic[0]
-                ),
+                at, field.name, _(t'`order` contains a cycle: "{state}" and "{cyclic[0]}" follow each other')
             )
         if omitted:
             yield errors.error(
                 at,
                 field.name,
                 _(
-                    '"{omitted}" is reachable from "{state}" through another state: add it to the list for '
-                    '"{state}"'
-                ).format(omitted=omitted[0], state=state),
+                    t'"{omitted[0]}" is reachable from "{state}" through another state: add it to the list '
+                    t'for "{state}"'
+                ),
             )
     named = {*field.order, *(state for onward in field.order.values() for state in onward)}
     for code in field.codes:
         if code not in named:
-            yield errors.error(
-                f"{where}.order", field.name, _('the code "{code}" is missing from `order`').format(code=code)
-            )
+            yield errors.error(f"{where}.order", field.name, _(t'the code "{code}" is missing from `order`'))

@@ -15,17 +15,11 @@ def check_homoglyphs(errors: RuleErrors, text: str, where: str, field: str) -> I
     """Check that a name or value uses NFC, ordinary spaces and a single alphabet in each word."""
     if unicodedata.normalize("NFC", text) != text or text != text.strip() or re.search(r"[^\S ]|  ", text):
         yield errors.error(
-            where,
-            field,
-            _('"{text}" contains extra or unusual spaces, or decomposed letters (not NFC)').format(text=text),
+            where, field, _(t'"{text}" contains extra or unusual spaces, or decomposed letters (not NFC)')
         )
     for word in _WORD.findall(text):
         latin = "".join(char for char in word if char.isascii())
         if latin and any("а" <= char.lower() <= "я" or char in "ёЁ" for char in word):
             yield errors.error(
-                where,
-                field,
-                _('the word "{word}" mixes Russian and Latin letters ({latin})').format(
-                    word=word, latin=latin
-                ),
+                where, field, _(t'the word "{word}" mixes Russian and Latin letters ({latin})')
             )

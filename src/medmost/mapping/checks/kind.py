@@ -73,9 +73,7 @@ def check_kind_settings(errors: RuleErrors, kinds: Sequence[str]) -> Iterator[Fa
         yield errors.error(
             errors.preferred_path("$.creates", "$.source"),
             "",
-            _("records cannot be created in the source system: remove {source} from `creates`").format(
-                source=rule.source
-            ),
+            _(t"records cannot be created in the source system: remove {rule.source} from `creates`"),
             [rule.source.other],
         )
 
@@ -179,9 +177,7 @@ def _check_rejections(errors: RuleErrors) -> Iterator[Fatal]:
             elif field.rows or not all(
                 turns_back(lens, value) for side in BOTH if (lens := lens_of(field, side))
             ):
-                yield errors.error(
-                    where, name, _('"{value}" is not a valid value for this field').format(value=value)
-                )
+                yield errors.error(where, name, _(t'"{value}" is not a valid value for this field'))
 
 
 def _check_moves(errors: RuleErrors) -> Iterator[Fatal]:

@@ -53,7 +53,7 @@ def _check_path(
 ) -> Iterator[Fatal]:
     steps = paths.parse(text)
     if steps is None:
-        yield errors.error(where, field.name, _('"{text}" is not a valid path').format(text=text), _HINT)
+        yield errors.error(where, field.name, _(t'"{text}" is not a valid path'), _HINT)
         return
     yield from check_homoglyphs(errors, text, where, field.name)
     keys = keys_of(steps)
@@ -61,22 +61,18 @@ def _check_path(
         yield errors.error(
             where,
             field.name,
-            _('the path of a list cannot select an item of another list: "{text}"').format(text=text),
+            _(t'the path of a list cannot select an item of another list: "{text}"'),
             _HINT[:2],
         )
     if any(overlaps(keys, mark) for mark in _selector_paths(keys)):
         yield errors.error(
             where,
             field.name,
-            _('the path "{text}" points to the value that selects the row, so it cannot hold a field').format(
-                text=text
-            ),
+            _(t'the path "{text}" points to the value that selects the row, so it cannot hold a field'),
         )
     if owner := _owner_of(keys, taken):
         yield errors.error(
-            where,
-            field.name,
-            _('the path "{text}" overlaps with the path of the field {owner}').format(text=text, owner=owner),
+            where, field.name, _(t'the path "{text}" overlaps with the path of the field {owner}')
         )
     taken[keys] = field.name
 
@@ -113,9 +109,9 @@ def _check_positions(
                 f"{where}[{index}].{side}",
                 field.name,
                 _(
-                    "if this optional field is omitted, {later} will shift to its index: set `required` or "
-                    "`empty`"
-                ).format(later=later),
+                    t"if this optional field is omitted, {later} will shift to its index: set `required` or "
+                    t"`empty`"
+                ),
             )
 
 
@@ -131,9 +127,7 @@ def _envelope(errors: RuleErrors, fields: Sequence[RowField], side: Side) -> Ite
                 yield errors.error(
                     f"$.fields[{index}].{side}",
                     field.name,
-                    _('"{text}" is reserved by the exchange protocol and is not a record field').format(
-                        text=text
-                    ),
+                    _(t'"{text}" is reserved by the exchange protocol and is not a record field'),
                 )
 
 
@@ -150,7 +144,7 @@ def _constants(errors: RuleErrors, side: Side, taken: dict[Keys, str]) -> Iterat
         where = f"$.constants[{index}]"
         steps = paths.parse(constant.at)
         if steps is None or constant.at in errors.envelope[side]:
-            yield errors.error(where, "", _('"{at}" is not a valid path').format(at=constant.at), _HINT)
+            yield errors.error(where, "", _(t'"{constant.at}" is not a valid path'), _HINT)
             continue
         keys = keys_of(steps)
         if owner := _owner_of(keys, taken):
@@ -174,9 +168,9 @@ def _direction(
             f"{where}.writes",
             field.name,
             _(
-                "a field can be read-only only in its source system: set source: {system} or remove writes: "
-                "false"
-            ).format(system=side),
+                t"a field can be read-only only in its source system: set source: {side} or remove writes: "
+                t"false"
+            ),
         )
     if not location.writes and location.copies:
         yield errors.error(f"{where}.copies", field.name, _("`copies` cannot be combined with writes: false"))

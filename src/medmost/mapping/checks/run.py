@@ -59,23 +59,19 @@ class KindChecker:
             yield errors.error(
                 "$.kind",
                 "",
-                _('the file name does not match the data type "{kind}"').format(kind=rule.kind),
+                _(t'the file name does not match the data type "{rule.kind}"'),
                 [errors.source.path.stem],
             )
         for keyword in ("kind", "collection"):
             if not (name := getattr(rule, keyword)).replace("-", "_").isidentifier() or not name.isascii():
                 yield errors.error(
-                    f"$.{keyword}",
-                    "",
-                    _('invalid name "{name}": use Latin letters, digits and hyphens').format(name=name),
+                    f"$.{keyword}", "", _(t'invalid name "{name}": use Latin letters, digits and hyphens')
                 )
         if not rule.fields:
             yield errors.error("$.fields", "", _("the data type has no fields"))
         for side, part in unknown_parts(rule):
             yield errors.error(
-                f"$.clinical_parts.{side}",
-                "",
-                _('clinical_parts: no field is read from the part "{part}"').format(part=part),
+                f"$.clinical_parts.{side}", "", _(t'clinical_parts: no field is read from the part "{part}"')
             )
         yield from _check_duplicates(errors)
         yield from fields(errors)
@@ -107,9 +103,7 @@ def check_across_kinds(files: Iterable[tuple[KindRule, YamlSource]]) -> list[Fat
         if (other := collections.setdefault(rule.collection, rule.kind)) != rule.kind:
             failures.append(
                 errors.error(
-                    "$.collection",
-                    "",
-                    _('the collection name is already used by the data type "{other}"').format(other=other),
+                    "$.collection", "", _(t'the collection name is already used by the data type "{other}"')
                 )
             )
         for name, parent in rule.parents.items():
@@ -125,9 +119,7 @@ def _check_parent(errors: RuleErrors, name: str, parent: KindRule) -> Fatal | No
         return errors.error(
             where,
             name,
-            _('the data type "{kind}" has a composite key, so a single field cannot reference it').format(
-                kind=parent.kind
-            ),
+            _(t'the data type "{parent.kind}" has a composite key, so a single field cannot reference it'),
         )
     child_types = _canons(errors.rule, name)
     parent_types = _canons(parent, parent.key[0])

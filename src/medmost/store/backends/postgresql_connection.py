@@ -264,17 +264,17 @@ def as_unusable(error: psycopg.Error, *, disconnected: bool = False) -> BaseExce
         return Unusable(
             "MM-STATE-WRITE",
             _(
-                "the PostgreSQL server cannot write to the database ({words}): "
-                "check the free space on its disk"
-            ).format(words=_error_summary(error)),
+                t"the PostgreSQL server cannot write to the database ({_error_summary(error)}): check the "
+                t"free space on its disk"
+            ),
         )
     if isinstance(error, errors.QueryCanceled) and not disconnected:
         return StatementTimeout(
             "MM-STATE-TIMEOUT",
             _(
-                "a database statement took too long or was canceled ({words}): "
-                "retry, and if it fails again, find the statement in the PostgreSQL log"
-            ).format(words=_error_summary(error)),
+                t"a database statement took too long or was canceled ({_error_summary(error)}): retry, and "
+                t"if it fails again, find the statement in the PostgreSQL log"
+            ),
         )
     if disconnected or isinstance(
         error, (psycopg.OperationalError, errors.InsufficientPrivilege, errors.ReadOnlySqlTransaction)
@@ -282,9 +282,9 @@ def as_unusable(error: psycopg.Error, *, disconnected: bool = False) -> BaseExce
         return Unusable(
             "MM-STATE-SERVER",
             _(
-                "the PostgreSQL server is not accepting queries ({words}): "
-                "check state.url, the server and the database user's privileges"
-            ).format(words=_error_summary(error)),
+                t"the PostgreSQL server is not accepting queries ({_error_summary(error)}): check state.url, "
+                t"the server and the database user's privileges"
+            ),
         )
     return error
 
@@ -293,8 +293,9 @@ def contended(error: psycopg.Error) -> Unusable:
     return Unusable(
         "MM-STATE-CONTENDED",
         _(
-            "other transactions have locked state rows for too long ({words}): check the locks on the server"
-        ).format(words=_error_summary(error)),
+            t"other transactions have locked state rows for too long ({_error_summary(error)}): check the "
+            t"locks on the server"
+        ),
     )
 
 
@@ -302,9 +303,9 @@ def name_lost(name: str) -> Unusable:
     return Unusable(
         "MM-STATE-NAME",
         _(
-            "the connection to PostgreSQL was lost, and another process has taken the name {name}: retry the "
-            "command"
-        ).format(name=name),
+            t"the connection to PostgreSQL was lost, and another process has taken the name {name}: retry "
+            t"the command"
+        ),
     )
 
 
@@ -317,9 +318,9 @@ def wrong_encoding(encoding: str | None) -> Unusable:
     return Unusable(
         "MM-STATE-ENCODING",
         _(
-            "the PostgreSQL database uses the encoding {encoding}, but UTF8 is required: "
-            "create it again (createdb --encoding=UTF8 --template=template0)"
-        ).format(encoding=encoding),
+            t"the PostgreSQL database uses the encoding {encoding}, but UTF8 is required: create it again "
+            t"(createdb --encoding=UTF8 --template=template0)"
+        ),
     )
 
 
@@ -357,9 +358,9 @@ def unknown_commit(error: psycopg.Error) -> Unusable:
     return Unusable(
         "MM-STATE-COMMIT",
         _(
-            "it is unknown whether the PostgreSQL server applied the last commit ({words}): "
-            "check the result before you repeat the action"
-        ).format(words=_error_summary(error)),
+            t"it is unknown whether the PostgreSQL server applied the last commit ({_error_summary(error)}): "
+            t"check the result before you repeat the action"
+        ),
     )
 
 

@@ -53,14 +53,14 @@ def _check_target(state: Path, target: Path) -> None:
     """Reject a target that is the database itself, or an existing file that is not an earlier backup."""
     own_files = {Path(f"{state.resolve()}{suffix}") for suffix in SQLITE_SUFFIXES}
     if target.resolve() in own_files or (target.exists() and target.samefile(state)):
-        raise _not_written(_("{target} is the state database itself").format(target=target))
+        raise _not_written(_(t"{target} is the state database itself"))
     if not target.exists():
         return
     if target.is_file() or target.is_dir():  # a directory fails to open, which gives a more specific message
         with target.open("rb") as file:
             if file.read(len(_HEADER)) in (b"", _HEADER):
                 return
-    raise _not_written(_("{target} exists and is not a database backup").format(target=target))
+    raise _not_written(_(t"{target} exists and is not a database backup"))
 
 
 def _copy(state: Path, copy: Path, progress: Progress) -> None:
@@ -118,4 +118,4 @@ def back_up_before_upgrade(state: Path) -> Path:
 
 
 def _not_written(message: Message) -> Fatal:
-    return Fatal("MM-STATE-BACKUP", _("the backup could not be written: {reason}").format(reason=message))
+    return Fatal("MM-STATE-BACKUP", _(t"the backup could not be written: {message}"))

@@ -39,16 +39,11 @@ def translate_file_error(path: Path, error: BaseException | None) -> Unusable | 
     if code == sqlite3.SQLITE_BUSY:
         return Unusable(
             "MM-STATE-CONTENDED",
-            _("another program has locked the state database {path} for too long: close it").format(
-                path=path.name
-            ),
+            _(t"another program has locked the state database {path.name} for too long: close it"),
         )
     if code in _UNUSABLE:
         message = reason(path, error, internal=True) if isinstance(error, Exception) else EMPTY
-        return Unusable(
-            "MM-STATE-WRITE",
-            _("the state database cannot be read or written: {reason}").format(reason=message),
-        )
+        return Unusable("MM-STATE-WRITE", _(t"the state database cannot be read or written: {message}"))
     return None
 
 
@@ -59,8 +54,7 @@ def is_io_error(error: BaseException) -> bool:
 
 def damaged(path: Path) -> Unusable:
     return Unusable(
-        "MM-STATE-DAMAGED",
-        _("the state database {path} is damaged: restore it with medmost restore").format(path=path.name),
+        "MM-STATE-DAMAGED", _(t"the state database {path.name} is damaged: restore it with medmost restore")
     )
 
 

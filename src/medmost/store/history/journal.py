@@ -256,9 +256,7 @@ def start_verification(
             ]
         else:
             when = format_utc_time(at)
-            faults.append(
-                _("the checkpoint of {when} was changed or was signed with another key").format(when=when)
-            )
+            faults.append(_(t"the checkpoint of {when} was changed or was signed with another key"))
     check = ChainCheck(chain_starts(tx, cipher), confirmed)
     check.faults[:0] = faults
     return check, [ChainRange(writer, -MAX_SEQ, seq) for writer, (seq, __) in heads(tx).items()]

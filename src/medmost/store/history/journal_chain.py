@@ -106,20 +106,12 @@ class ChainCheck:
         self.entries += 1
         expected = state.seq + 1
         if seq < expected:
-            self._report(
-                _("{writer}: entry {seq} was added: its sequence number is a duplicate").format(
-                    writer=writer, seq=seq
-                )
-            )
+            self._report(_(t"{writer}: entry {seq} was added: its sequence number is a duplicate"))
             return
         if seq > expected:
             self._report_removed(writer, expected, seq - 1)
         elif chain(state.hash, text) != digest:
-            self._report(
-                _("{writer}: entry {seq} was changed: its hash does not match the chain").format(
-                    writer=writer, seq=seq
-                )
-            )
+            self._report(_(t"{writer}: entry {seq} was changed: its hash does not match the chain"))
         self._advance(state, seq, digest)
 
     def _advance(self, state: _Chain, seq: int, digest: bytes) -> None:
@@ -152,9 +144,7 @@ class ChainCheck:
             elif all_confirmed and state.seq > state.confirmed:
                 span = f"{state.confirmed + 1}–{state.seq}"
                 self._report(
-                    _(
-                        "{writer}: entries {span} were added: the last checkpoint does not include them"
-                    ).format(writer=writer, span=span)
+                    _(t"{writer}: entries {span} were added: the last checkpoint does not include them")
                 )
         return self.faults
 
@@ -163,11 +153,9 @@ class ChainCheck:
 
     def _report_removed(self, writer: str, first: int, last: int) -> None:
         if first == last:
-            self._report(_("{writer}: entry {first} was removed").format(writer=writer, first=first))
+            self._report(_(t"{writer}: entry {first} was removed"))
             return
-        self._report(
-            _("{writer}: entries {first}–{last} were removed").format(writer=writer, first=first, last=last)
-        )
+        self._report(_(t"{writer}: entries {first}–{last} were removed"))
 
     def _report_rewritten(self, state: _Chain, head: ConfirmedHead) -> None:
         """Report, once per chain, that the chain does not match a checkpoint.
@@ -181,7 +169,7 @@ class ChainCheck:
         first = min(state.confirmed + 1, head.seq)
         self._report(
             _(
-                "{writer}: entries {first}–{seq} do not match the checkpoint of {when}: "
-                "some were changed, removed or added and the hashes were recomputed"
-            ).format(writer=head.writer, first=first, seq=head.seq, when=when)
+                t"{head.writer}: entries {first}–{head.seq} do not match the checkpoint of {when}: some were "
+                t"changed, removed or added and the hashes were recomputed"
+            )
         )

@@ -67,8 +67,7 @@ def expand(tx: Transaction, cipher: Cipher, body: bytes) -> bytes:
         row = tx.execute("SELECT body FROM body_dictionary WHERE name = ?", (id_.hex(),)).fetchone()
         if row is None:
             raise Fatal(
-                "MM-STATE-DAMAGED",
-                _("compression dictionary {id} in the state database is missing").format(id=id_.hex()),
+                "MM-STATE-DAMAGED", _(t"compression dictionary {id_.hex()} in the state database is missing")
             )
         _loaded[id_] = cipher.decrypt(TABLE, id_.hex(), None, row[0])
     return zlib.decompressobj(-WINDOW_BITS, zdict=_loaded[id_]).decompress(body[1 + ID_BYTES :])

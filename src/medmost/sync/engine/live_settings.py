@@ -148,9 +148,9 @@ def canaries_of(config: Config, kinds: Iterable[str]) -> dict[Side, Canary]:
             raise Fatal(
                 "MM-CFG-VALUE",
                 _(
-                    "systems.toml: systems.{system}.canary: unknown data type `{kind}`; available types: "
-                    "{names}"
-                ).format(system=side, kind=canary.kind, names=names),
+                    t"systems.toml: systems.{side}.canary: unknown data type `{canary.kind}`; available "
+                    t"types: {names}"
+                ),
             )
     return canaries
 

@@ -309,7 +309,7 @@ def _is_outage(error: MedmostError) -> bool:
 
 
 def _no_response_error(side: Side) -> Transient:
-    return Transient("MM-SYS-DOWN", _("{system} is not responding").format(system=side), arrived=False)
+    return Transient("MM-SYS-DOWN", _(t"{side} is not responding"), arrived=False)
 
 
 def _end_outage(tx: Transaction, side: Side) -> None:

@@ -16,8 +16,5 @@ def parse(text: str) -> frozenset[str]:
     unknown = sorted(set(roles) - ALL)
     if unknown or not roles:
         names = ", ".join(unknown) or "–"
-        raise Fatal(
-            "MM-CLI-ROLES",
-            _("unknown role: {names}. Available roles: {roles}").format(names=names, roles=", ".join(ROLES)),
-        )
+        raise Fatal("MM-CLI-ROLES", _(t"unknown role: {names}. Available roles: {', '.join(ROLES)}"))
     return frozenset(roles)

@@ -45,9 +45,7 @@ class IsolatedIngest:
             return None
         return Transient(
             RECORD_FAILED,
-            _("records skipped because of an internal error: {count}; see the log for details").format(
-                count=len(self.skipped)
-            ),
+            _(t"records skipped because of an internal error: {len(self.skipped)}; see the log for details"),
         )
 
     async def _hold(self, observation: Observation, error: Exception) -> IngestResult:

@@ -62,9 +62,9 @@ def _channel_changed_error(kind: str, stored: str, configured: str) -> Fatal:
     return Fatal(
         "MM-CHANNEL-CHANGED",
         _(
-            "records of {kind} are paired with Gosuslugi through the channel {stored}, but systems.toml "
-            "specifies {configured}: restore the previous channel, or reset that side: {commands}"
-        ).format(kind=kind, stored=stored, configured=configured, commands=commands),
+            t"records of {kind} are paired with Gosuslugi through the channel {stored}, but systems.toml "
+            t"specifies {configured}: restore the previous channel, or reset that side: {commands}"
+        ),
     )
 
 
@@ -99,9 +99,7 @@ def _reset_batch(tx: Transaction, context: Context, kind: str, after: int) -> tu
     ):
         raise Fatal(
             "MM-CHANNEL-BUSY",
-            _(
-                "stop the data type (medmost stage set {kind} stopped) and wait for its requests to finish"
-            ).format(kind=kind),
+            _(t"stop the data type (medmost stage set {kind} stopped) and wait for its requests to finish"),
         )
     ids, last = pairs.page_at_side(tx, kind, Side.GOSUSLUGI.value, after, BATCH)
     work = UnitOfWork(tx, context, "channel.forget")

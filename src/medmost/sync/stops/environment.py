@@ -122,9 +122,9 @@ def verify_environment(tx: Transaction, configured: str) -> None:
         raise Fatal(
             "MM-STATE-ENVIRONMENT",
             _(
-                "the database was created for environment `{stored}`, but the settings specify "
-                "`{configured}`; use a separate configuration directory and database for each environment"
-            ).format(stored=stored, configured=configured),
+                t"the database was created for environment `{stored}`, but the settings specify "
+                t"`{configured}`; use a separate configuration directory and database for each environment"
+            ),
         )
     if stored is None:
         settings.set_setting(tx, ENVIRONMENT, configured)

@@ -309,7 +309,7 @@ class RequestBuilder:
             return []  # FHIR omits an empty list
         if not isinstance(rows, list):
             raise invalid_response_error(
-                self.side, _("the page has no list of records at `{path}` (list.items)").format(path=items)
+                self.side, _(t"the page has no list of records at `{items}` (list.items)")
             )
         return rows
 

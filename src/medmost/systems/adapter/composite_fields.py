@@ -45,11 +45,7 @@ class CompositeFields:
         elif name in self._signs and value is not None:
             sign = self._signs[name].get(value)
             if not isinstance(sign, Mapping):
-                reason = (
-                    _('{name}: only the system itself can set the value "{value}"')
-                    .format(name=name, value=value)
-                    .ru
-                )
+                reason = _(t'{name}: only the system itself can set the value "{value}"').ru
                 raise rejection_error(self._side, RemoteError("not_writable", reason, name))
             _set(doc, sign)
 

@@ -19,18 +19,12 @@ def find_class(class_path: str) -> Any:
     try:
         connector_class = getattr(import_module(module), name)
     except (ImportError, AttributeError, ValueError) as error:
-        raise Fatal(
-            "MM-SYSTEM-RULE",
-            _("cannot import the class {place} ({error})").format(place=class_path, error=error),
-        ) from None
+        raise Fatal("MM-SYSTEM-RULE", _(t"cannot import the class {class_path} ({error})")) from None
     required = [method for method in vars(System) if not method.startswith("_")]
     if missing := ", ".join(
         method for method in required if not callable(getattr(connector_class, method, None))
     ):
-        raise Fatal(
-            "MM-SYSTEM-RULE",
-            _("the class {place} is missing the methods {missing}").format(place=class_path, missing=missing),
-        )
+        raise Fatal("MM-SYSTEM-RULE", _(t"the class {class_path} is missing the methods {missing}"))
     return connector_class
 
 

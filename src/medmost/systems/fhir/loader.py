@@ -235,7 +235,7 @@ class GraphLoader:
 
     async def _require_access(self, type_: str, missing: list[Lookup], until: float) -> None:
         if await self.log.has_type(type_) and await self._is_lost(type_, missing, until):
-            message = _("no record of {kind} can be read").format(kind=type_)
+            message = _(t"no record of {type_} can be read")
             raise invalid_response_error(self._client.side, message)
 
     async def _is_lost(self, type_: str, failed: Collection[Lookup], until: float) -> bool:

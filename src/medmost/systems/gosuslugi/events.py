@@ -77,9 +77,7 @@ class StatusEvents:
         status = str(row.get("statusId"))
         event_code = self._codes.get(status)
         if event_code is None or not order.isdecimal():
-            message = _("status {status} has no event code: add it to templates/{table}").format(
-                status=status, table=TABLE
-            )
+            message = _(t"status {status} has no event code: add it to templates/{TABLE}")
             raise Refused("MM-SMEV-STATUS", message, said="MM-SMEV-STATUS", reason=message.ru)
         at = datetime.fromisoformat(str(row.get("at")))
         content = self._templates.fill(

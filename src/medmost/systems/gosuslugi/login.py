@@ -208,7 +208,7 @@ def login_error(description: str, oauth_error: str = "") -> Refused:
     if code == _DECLINED_BY_USER or (match is None and oauth_error == _DENIED):
         message = _("You did not allow Gosuslugi to share your data")
         return Refused("MM-LINK-DECLINED", message, said=code, reason="")
-    message = _("Gosuslugi did not confirm the login ({code})").format(code=code)
+    message = _(t"Gosuslugi did not confirm the login ({code})")
     return Refused(
         "MM-LINK-ESIA",
         Message(message.ru, f"{message.en}: log in again"),

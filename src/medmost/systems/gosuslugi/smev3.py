@@ -74,7 +74,7 @@ class Smev3:
             return
         if fault == STALE_ID_FAULT:
             raise StaleMessageId
-        text = _("SMEV did not accept the message ({fault})").format(fault=fault)
+        text = _(t"SMEV did not accept the message ({fault})")
         if fault in TRANSIENT_FAULTS:
             error = Transient("MM-SMEV-LATER", text, retry_after=RETRY_DELAY_SECONDS, arrived=False)
             raise explained(error, fault, response.fault_text)
@@ -92,7 +92,7 @@ class Smev3:
             if fault := _fault_name(message):
                 raise Transient(
                     "MM-SMEV-LATER",
-                    _("cannot fetch responses from SMEV ({fault})").format(fault=fault),
+                    _(t"cannot fetch responses from SMEV ({fault})"),
                     retry_after=RETRY_DELAY_SECONDS,
                 )
             return None

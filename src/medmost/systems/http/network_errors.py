@@ -57,9 +57,7 @@ def diagnose_connection(error: BaseException, address: str = "base_url") -> Conn
             )
         return ConnectionProblem(
             "MM-SYS-PROXY",
-            *_("the proxy cannot connect to this address (status {status}): allow it for medmost").format(
-                status=error.status
-            ),
+            *_(t"the proxy cannot connect to this address (status {error.status}): allow it for medmost"),
         )
     if isinstance(error, aiohttp.ClientProxyConnectionError):
         return ConnectionProblem("MM-SYS-PROXY", *_("the proxy is not responding: check proxy"))
@@ -123,9 +121,9 @@ def _diagnose_certificate(error: Exception, address: str) -> ConnectionProblem:
     verify_code = getattr(error, "verify_code", 0)
     if verify_code in _HOSTNAME_MISMATCH:
         message = _(
-            "the server's certificate was issued for a different hostname: "
-            "make sure that {address} contains the hostname in the certificate"
-        ).format(address=address)
+            t"the server's certificate was issued for a different hostname: make sure that {address} "
+            t"contains the hostname in the certificate"
+        )
     elif verify_code in _OUTSIDE_VALIDITY_PERIOD:
         message = _(
             "the server's certificate has expired or is not valid yet: "
@@ -143,13 +141,12 @@ def _diagnose_handshake(error: OSError, address: str) -> ConnectionProblem:
     reason = (error.reason if isinstance(error, ssl.SSLError) else None) or type(error).__name__
     if reason in _NO_TLS:
         return ConnectionProblem(
-            "MM-SYS-HTTPS",
-            *_("this port does not support https: check the port in {address}").format(address=address),
+            "MM-SYS-HTTPS", *_(t"this port does not support https: check the port in {address}")
         )
     return ConnectionProblem(
         "MM-SYS-HTTPS",
         *_(
-            "TLS handshake failed ({reason}): the server may require a client certificate, or GOST TLS, "
-            "which needs a gateway"
-        ).format(reason=reason),
+            t"TLS handshake failed ({reason}): the server may require a client certificate, or GOST TLS, "
+            t"which needs a gateway"
+        ),
     )

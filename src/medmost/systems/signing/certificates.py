@@ -38,16 +38,12 @@ def read_certificate(setting: str) -> x509.Certificate:
     data, source = _read_source(setting)
     if b"PRIVATE KEY-----" in data and b"BEGIN CERTIFICATE" not in data:
         raise signer_error(
-            _("{source}: expected a certificate but found a key; are key and certificate swapped?").format(
-                source=source
-            )
+            _(t"{source}: expected a certificate but found a key; are key and certificate swapped?")
         )
     if certificates := _parse_certificates(data):
         return _leaf_certificate(certificates)
     raise signer_error(
-        _("{source}: no certificate found; expected PEM (-----BEGIN CERTIFICATE-----), .cer or .p7b").format(
-            source=source
-        )
+        _(t"{source}: no certificate found; expected PEM (-----BEGIN CERTIFICATE-----), .cer or .p7b")
     )
 
 
@@ -58,9 +54,7 @@ def read_authorities(file: str) -> str:
     except OSError:
         certificates = ()
     if not certificates:
-        raise Fatal(
-            "MM-SYS-CA", _("{file} contains no CA certificates; expected PEM, .cer or .p7b").format(file=file)
-        )
+        raise Fatal("MM-SYS-CA", _(t"{file} contains no CA certificates; expected PEM, .cer or .p7b"))
     return "".join(certificate.public_bytes(Encoding.PEM).decode() for certificate in certificates)
 
 
@@ -80,29 +74,25 @@ def read_key(setting: str) -> bytes:
     data, source = _read_source(setting)
     if b"PRIVATE KEY-----" not in data and b"-----BEGIN" in data:
         raise signer_error(
-            _(
-                "{source}: expected a private key but found other PEM data; are key and certificate swapped?"
-            ).format(source=source)
+            _(t"{source}: expected a private key but found other PEM data; are key and certificate swapped?")
         )
     armored = data if b"-----BEGIN" in data else _key_to_pem(data) or _key_to_pem(_from_base64(data))
     if armored is None:
         raise signer_error(
             _(
-                "{source}: no private key found; expected PEM (-----BEGIN PRIVATE KEY-----) or PKCS #8; "
-                'to use a key in a CryptoPro container, a PFX file or a token, set signer = "command"'
-            ).format(source=source)
+                t"{source}: no private key found; expected PEM (-----BEGIN PRIVATE KEY-----) or PKCS #8; to "
+                t'use a key in a CryptoPro container, a PFX file or a token, set signer = "command"'
+            )
         )
     if b"ENCRYPTED" in armored:
         raise signer_error(
-            _("{source}: the key is password-protected; decrypt it: openssl pkey -in FILE -out NEW").format(
-                source=source
-            )
+            _(t"{source}: the key is password-protected; decrypt it: openssl pkey -in FILE -out NEW")
         )
     return armored
 
 
 def signer_error(message: Message) -> Fatal:
-    return Fatal("MM-SYS-SIGNER", _("Electronic signature: {reason}").format(reason=message))
+    return Fatal("MM-SYS-SIGNER", _(t"Electronic signature: {message}"))
 
 
 def _read_source(setting: str) -> tuple[bytes, Message]:
@@ -113,12 +103,10 @@ def _read_source(setting: str) -> tuple[bytes, Message]:
         data = Path(setting).read_bytes()
     except OSError as error:
         reason = error.strerror or type(error).__name__
-        raise signer_error(
-            _("the file {setting} cannot be read ({reason})").format(setting=setting, reason=reason)
-        ) from None
+        raise signer_error(_(t"the file {setting} cannot be read ({reason})")) from None
     if data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
         data = data.decode("utf-16", "replace").encode()
-    return data.removeprefix(codecs.BOM_UTF8), _("the file {setting}").format(setting=setting)
+    return data.removeprefix(codecs.BOM_UTF8), _(t"the file {setting}")
 
 
 def _from_base64(data: bytes) -> bytes:

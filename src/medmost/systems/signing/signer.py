@@ -266,11 +266,7 @@ def _timeout_error() -> Transient:
 
 def _check_raw_length(signature: bytes) -> bytes:
     if len(signature) != RAW_BYTES:
-        raise signer_error(
-            _("the raw signature has {size} bytes instead of {expected}").format(
-                size=len(signature), expected=RAW_BYTES
-            )
-        )
+        raise signer_error(_(t"the raw signature has {len(signature)} bytes instead of {RAW_BYTES}"))
     return signature
 
 

@@ -56,12 +56,12 @@ def checked_message(
     fault_names = _fault_names(message)
     error: Transient
     if status in _DENIED_STATUSES or fault_names & _DENIED_FAULTS:
-        text = _("{service} denied access").format(service=service)
+        text = _(t"{service} denied access")
         error = AccessDenied("MM-SYS-DENIED", text, retry_after=wait, arrived=False)
     elif message is None or status in _GATEWAY_STATUSES:
         error = not_soap_error(service, status, wait)
     elif is_server_failure(message, status) and not error_code(message):
-        text = _("{service} reported an internal error").format(service=service)
+        text = _(t"{service} reported an internal error")
         wait = wait if fault_may_apply else wait or RETRY_SECONDS
         error = ServerFault("MM-SYS-DOWN", text, retry_after=wait, arrived=fault_may_apply)
     else:

@@ -14,7 +14,7 @@ from medmost.features.administration.database.schemas import Backup
 from medmost.terminal.config import load_command_config
 from medmost.terminal.execute import finish, perform
 from medmost.terminal.options import Config, Json
-from medmost.terminal.output import err, localized, out, print_localized
+from medmost.terminal.output import err, localized, out
 from medmost.terminal.progress import show_progress
 from medmost.translation import gettext as _
 from medmost.translation import pgettext
@@ -56,7 +56,7 @@ def move(
     moved = _move(load_command_config(config), to)
     if json:
         finish((0, {"rows": moved}), json)
-    print_localized(_("{moved} rows moved; now set state.url").format(moved=moved))
+    out.print(_(t"{moved} rows moved; now set state.url"))
 
 
 def _move(config: Settings, to: str) -> int:
@@ -92,14 +92,14 @@ def restored(config: Config = None, json: Json = False) -> None:
     asyncio.run(_restored(load_command_config(config)))
     if json:
         finish((0, {"ready": True}), json)
-    print_localized(
+    out.print(
         _(
             "Run this command on every medmost host before any worker starts, because each host has its own "
             "withdrawal log. If a log is lost, repeat its withdrawals and erasures: medmost link revoke, "
             "medmost erase"
         )
     )
-    print_localized(_("Next: repeat the lost restrictions, start the service and run medmost sync"))
+    out.print(_("Next: repeat the lost restrictions, start the service and run medmost sync"))
 
 
 async def _restored(config: Settings) -> None:
@@ -144,9 +144,9 @@ def _format_rows(rows: int, accuracy: Accuracy = "exact") -> str:
 
 def _explain_rows(accuracies: set[Accuracy]) -> None:
     if "estimated" in accuracies:
-        print_localized(_("~ is an estimate by PostgreSQL."))
+        out.print(_("~ is an estimate by PostgreSQL."))
     if "unknown" in accuracies:
-        print_localized(_("? means that PostgreSQL has no statistics for the table. Run ANALYZE."))
+        out.print(_("? means that PostgreSQL has no statistics for the table. Run ANALYZE."))
 
 
 @app.command("retention")
@@ -224,9 +224,10 @@ def back_up_state(folder: Path | None, file: Path, as_json: bool) -> None:
             raise Fatal(
                 "MM-STATE-BACKUP",
                 _(
-                    "this command cannot see the database {path}, and the service wrote the backup to its "
-                    "private file system: run the command with the service's state.url and environment"
-                ).format(path=config.state.path),
+                    t"this command cannot see the database {config.state.path}, and the service wrote the "
+                    t"backup to its private file system: run the command with the service's state.url and "
+                    t"environment"
+                ),
             )
     finish((0, {"file": str(target)}), as_json, at_terminal=print_confirmation)
 
@@ -245,23 +246,23 @@ def restore_summary(result: RestoreResult) -> dict[str, Any]:
 def print_restored(result: dict[str, Any]) -> None:
     withdrawals = result["withdrawals"]
     previous = result["previous_database"] or localized(pgettext("state", "none"))
-    print_localized(_("Restored. Previous database: {kept}").format(kept=previous))
+    out.print(_(t"Restored. Previous database: {previous}"))
     if withdrawals is None:
-        print_localized(
+        out.print(
             _(
                 "The previous database cannot be read. Before you start medmost, revoke the consents that "
                 "were withdrawn after the backup: medmost link list, medmost link revoke"
             )
         )
     elif withdrawals:
-        print_localized(_("Consent withdrawals preserved: {withdrawals}").format(withdrawals=withdrawals))
+        out.print(_(t"Consent withdrawals preserved: {withdrawals}"))
     _print_lost_decisions(result["lost_decisions"])
-    print_localized(_("Next: repeat the lost restrictions, start the service and run medmost sync"))
+    out.print(_("Next: repeat the lost restrictions, start the service and run medmost sync"))
 
 
 def _print_lost_decisions(lost: dict[str, Any] | None) -> None:
     if lost is None:
-        print_localized(
+        out.print(
             _("The lost decisions are unknown. Check the stages, pauses, clinics, links and users yourself.")
         )
         return
@@ -270,8 +271,8 @@ def _print_lost_decisions(lost: dict[str, Any] | None) -> None:
         (_("After medmost sync, repeat these decisions with the usual approvals:"), lost["after_sync"]),
     ):
         if commands:
-            print_localized(heading)
+            out.print(heading)
             out.print("\n".join(f"  {command}" for command in commands))
     if lost["links"] or lost["users"]:
         message = _("Added or changed after the backup: links: {links}, users: {users}")
-        print_localized(message.format(links=lost["links"], users=lost["users"]))
+        out.print(message.format(links=lost["links"], users=lost["users"]))

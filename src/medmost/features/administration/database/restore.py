@@ -129,9 +129,9 @@ def _check(copy: Path, name: str) -> None:
             verdict = connection.execute("PRAGMA integrity_check(1)").fetchone()[0]
             connection.execute("SELECT id FROM pair LIMIT 1").fetchone()
     except sqlite3.Error as error:
-        raise Fatal("MM-CLI-BACKUP", _("{name} is not a database backup").format(name=name)) from error
+        raise Fatal("MM-CLI-BACKUP", _(t"{name} is not a database backup")) from error
     if verdict != "ok":
-        raise Fatal("MM-CLI-BACKUP", _("{name} is damaged").format(name=name))
+        raise Fatal("MM-CLI-BACKUP", _(t"{name} is damaged"))
 
 
 def _opened(connection: sqlite3.Connection, ciphers: Sequence[Cipher]) -> Cipher:
@@ -222,4 +222,4 @@ def _set_aside(state: Path) -> Path | None:
 
 def _unwritable(state: Path, error: Exception) -> Fatal:
     message = reason(state, error, internal=True)
-    return Fatal("MM-STATE-WRITE", _("the state database cannot be written: {reason}").format(reason=message))
+    return Fatal("MM-STATE-WRITE", _(t"the state database cannot be written: {message}"))

@@ -118,8 +118,5 @@ def _digest(rows: Iterable[Any]) -> tuple[int, int]:
 
 def _unlike(table: str, message: Message) -> Fatal:
     return Fatal(
-        "MM-STATE-MOVE",
-        _("the database was not moved: table {table} of the new database {reason}").format(
-            table=table, reason=message
-        ),
+        "MM-STATE-MOVE", _(t"the database was not moved: table {table} of the new database {message}")
     )

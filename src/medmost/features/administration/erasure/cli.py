@@ -9,7 +9,7 @@ from medmost.features.administration.erasure.schemas import ErasedPerson, EraseP
 from medmost.features.administration.erasure.warnings import BOOKING_ENDS, wrong_copies_warning
 from medmost.terminal.execute import ask_in_terminal, run_and_print
 from medmost.terminal.options import Config, Json
-from medmost.terminal.output import print_localized
+from medmost.terminal.output import out
 from medmost.translation import gettext as _
 
 
@@ -30,23 +30,21 @@ def erase(
 
 
 def show(erased: ErasedPerson) -> None:
-    print_localized(_("Data erased. Certificate: {act}").format(act=erased.act))
+    out.print(_(t"Data erased. Certificate: {erased.act}"))
     day = erased.clear_from
     before = erased.destroy_copies_before
-    print_localized(_("From {day}, no backup will contain the data").format(day=day))
+    out.print(_(t"From {day}, no backup will contain the data"))
     if before:
-        print_localized(
-            _("Backups made before {before} are an exception: destroy them or their encryption key").format(
-                before=before
-            ),
+        out.print(
+            _(t"Backups made before {before} are an exception: destroy them or their encryption key"),
             style="bold",
         )
-    print_localized(BOOKING_ENDS)
+    out.print(BOOKING_ENDS)
     if erased.wrong_copies:
-        print_localized(wrong_copies_warning(erased.wrong_copies), style="bold")
+        out.print(wrong_copies_warning(erased.wrong_copies), style="bold")
     if erased.remaining_cards:
         message = _(
             "Policies with the same SNILS remain, because they are held or have other details: pairs {ids}. "
             "If one is this patient's, run the command again with its number"
         )
-        print_localized(message.format(ids=", ".join(map(str, erased.remaining_cards))), style="bold")
+        out.print(message.format(ids=", ".join(map(str, erased.remaining_cards))), style="bold")

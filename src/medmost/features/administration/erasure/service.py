@@ -191,9 +191,7 @@ async def show_erasure_certificate(app: App, request: ShowErasureCertificate) ->
     except FileNotFoundError:
         raise NotFound("MM-ERASE-ACT", _("certificate not found")) from None
     except OSError as error:  # the response must not contain a path on the server
-        raise Fatal(
-            "MM-ERASE-ACT", _("the certificate cannot be read: {reason}").format(reason=error.strerror)
-        ) from error
+        raise Fatal("MM-ERASE-ACT", _(t"the certificate cannot be read: {error.strerror}")) from error
 
 
 def _certificate_path(app: App, number: str) -> Path:
@@ -209,7 +207,7 @@ def _create_certificates(files: list[Path], text: str) -> None:
             _write(file, text, os.O_EXCL)
         except OSError as error:
             _delete(files[:index])
-            message = _("the certificate could not be written: {reason}").format(reason=reason(file, error))
+            message = _(t"the certificate could not be written: {reason(file, error)}")
             raise Fatal("MM-ERASE-ACT", message) from error
 
 

@@ -16,15 +16,15 @@ def visits_warning(times: Sequence[str]) -> Message:
     if not times:
         return _("medmost knows of no upcoming visits.")
     return _(
-        "Upcoming visits, which are not canceled (Moscow time): {times}. If the patient tries to move one, "
-        "Gosuslugi shows it as declined, but the clinic keeps the original time."
-    ).format(times=", ".join(times))
+        t"Upcoming visits, which are not canceled (Moscow time): {', '.join(times)}. If the patient tries to "
+        t"move one, Gosuslugi shows it as declined, but the clinic keeps the original time."
+    )
 
 
 def wrong_copies_warning(copies: Sequence[str]) -> Message:
     if not copies:
         return _("medmost knows of no wrong copies on Gosuslugi.")
     return _(
-        "Gosuslugi still displays wrong copies: {copies}. Each has a task until it is removed. Only REMD's "
-        "operator can withdraw a document."
-    ).format(copies=", ".join(copies))
+        t"Gosuslugi still displays wrong copies: {', '.join(copies)}. Each has a task until it is removed. "
+        t"Only REMD's operator can withdraw a document."
+    )

@@ -110,7 +110,7 @@ async def export(app: App, request: Export) -> ExportResult:
     what = request.what
     if what not in LISTS:
         names = ", ".join(LISTS)
-        raise Fatal("MM-CLI-EXPORT", _("unknown export; available: {names}").format(names=names))
+        raise Fatal("MM-CLI-EXPORT", _(t"unknown export; available: {names}"))
     columns = LISTS[what][2]
     filters = {
         name: value

@@ -162,11 +162,7 @@ class CheckpointService:
         try:
             return await asyncio.wait_for(future, FILE_TIMEOUT_SECONDS)
         except TimeoutError as error:
-            raise unavailable(
-                _("{path} did not respond within {file_timeout_seconds:.0f} s").format(
-                    path=path, file_timeout_seconds=FILE_TIMEOUT_SECONDS
-                )
-            ) from error
+            raise unavailable(_(t"{path} did not respond within {FILE_TIMEOUT_SECONDS:.0f} s")) from error
 
 
 async def check_anchoring(app: App) -> list[CheckFinding]:
@@ -182,16 +178,12 @@ async def check_anchoring(app: App) -> list[CheckFinding]:
         if new.no_stamp is not None:
             raise new.no_stamp
     except MedmostError as error:
-        todo = _("fix the cause ({code})").format(code=error.code)
+        todo = _(t"fix the cause ({error.code})")
         return [_finding("problem", Message.of(error), todo)]
     if not (settings.file or settings.stamps):
         return [_finding("warning", *LOCAL_ONLY_WARNING)]
     destinations = ", ".join(destination for destination in (settings.file, settings.stamps) if destination)
-    return [
-        _finding(
-            "ok", _("the journal checkpoint was sent to: {destinations}").format(destinations=destinations)
-        )
-    ]
+    return [_finding("ok", _(t"the journal checkpoint was sent to: {destinations}"))]
 
 
 NO_KEY_WARNING: Final = (

@@ -54,6 +54,5 @@ def add_checkpoints(path: Path, checkpoints: list[Checkpoint]) -> None:
 
 def unavailable(message: Message) -> FileUnavailable:
     return FileUnavailable(
-        "MM-JOURNAL-FILE",
-        _("the journal checkpoint file (journal.file) cannot be used: {reason}").format(reason=message),
+        "MM-JOURNAL-FILE", _(t"the journal checkpoint file (journal.file) cannot be used: {message}")
     )

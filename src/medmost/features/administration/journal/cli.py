@@ -19,7 +19,7 @@ from medmost.features.administration.journal.schemas import (
 from medmost.terminal.execute import actor, exit_for_error, fetch, finish, perform, run_and_print
 from medmost.terminal.formatting import at
 from medmost.terminal.options import Config, Json
-from medmost.terminal.output import lang, out, print_localized
+from medmost.terminal.output import lang, out
 from medmost.terminal.progress import show_progress
 from medmost.translation import gettext as _
 
@@ -80,10 +80,7 @@ def _read_key(path: Path) -> PublicKey:
         return read_public(path.read_bytes())
     except ValueError as error:
         raise Fatal(
-            "MM-CLI-KEY",
-            _("{path} is not a journal public key; run `medmost journal key` to print the key").format(
-                path=path
-            ),
+            "MM-CLI-KEY", _(t"{path} is not a journal public key; run `medmost journal key` to print the key")
         ) from error
 
 
@@ -139,31 +136,29 @@ def key(config: Config = None, json: Json = False) -> None:
 def show_file(result: ExportedJournal) -> None:
     count = result.entries
     file = result.file
-    print_localized(_("{count} entries in {file}").format(count=count, file=file))
+    out.print(_(t"{count} entries in {file}"))
 
 
 def show_faults(result: Verified | VerificationResult) -> None:
     faults = result.broken if lang() == "en" else result.broken_ru
     if not faults:
-        print_localized(_("The audit log has not been altered"))
+        out.print(_("The audit log has not been altered"))
     for fault in faults:
-        print_localized(_("The audit log has been altered: {fault}").format(fault=fault), style="red")
+        out.print(_(t"The audit log has been altered: {fault}"), style="red")
 
 
 def show_proof(proof: VerificationResult) -> None:
     show_faults(proof)
     count = proof.entries
-    print_localized(_("Entries: {count}").format(count=count))
+    out.print(_(t"Entries: {count}"))
     if proof.until:
         until = at(proof.until)
-        print_localized(_("Last checkpoint: {until}").format(until=until))
+        out.print(_(t"Last checkpoint: {until}"))
     if count := proof.deleted:
         days = proof.keep_days
-        print_localized(
-            _("Deleted after the retention period ({days} days): {count}").format(days=days, count=count)
-        )
+        out.print(_(t"Deleted after the retention period ({days} days): {count}"))
     if count := proof.stamps:
         since = at(proof.stamped_since)
-        print_localized(_("Timestamps: {count}, starting {since}").format(count=count, since=since))
+        out.print(_(t"Timestamps: {count}, starting {since}"))
     if count := proof.unchecked_stamps:
-        print_localized(_("Timestamps not verified: {count}; specify --authority").format(count=count))
+        out.print(_(t"Timestamps not verified: {count}; specify --authority"))

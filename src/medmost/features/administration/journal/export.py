@@ -157,7 +157,7 @@ def verify_files(
     known_digests = {item.checkpoint.digest() for item in signed}
     for digest in digests:
         if digest.strip() not in known_digests:
-            faults.append(_("the checkpoint {digest} is missing").format(digest=digest))
+            faults.append(_(t"the checkpoint {digest} is missing"))
     stamp_times, unchecked = _check_stamps(signed, authority, faults)
     return VerificationResult(
         entries=check.entries + archived,
@@ -233,7 +233,7 @@ def _signed_checkpoints(
                 times_by_unknown_key.setdefault(checkpoint.key, []).append(statement.at)
             elif not is_signed(key, checkpoint.statement.encode(), checkpoint.signature):
                 when = format_utc_time(statement.at)
-                faults.append(_("the checkpoint of {when} was changed").format(when=when))
+                faults.append(_(t"the checkpoint of {when} was changed"))
             else:
                 identity = (checkpoint.statement, checkpoint.stamp)
                 in_export = exported and path not in archives
@@ -243,9 +243,7 @@ def _signed_checkpoints(
         first = format_utc_time(min(times))
         last = format_utc_time(max(times))
         faults.append(
-            _("the checkpoints from {first} to {last} ({count}) are signed by another key, {name}").format(
-                first=first, last=last, count=len(times), name=name
-            )
+            _(t"the checkpoints from {first} to {last} ({len(times)}) are signed by another key, {name}")
         )
     return sorted(verified.values(), key=lambda item: item.statement.at)
 
@@ -289,9 +287,9 @@ def _find_early_deletions(statements: Sequence[Statement]) -> Iterator[Message]:
                 when = format_utc_time(statements[first_covering - 1].at)
                 yield (
                     _(
-                        "{writer}: entries up to {deleted} were deleted before the retention period ended; "
-                        "some were written after {when}"
-                    ).format(writer=writer, deleted=deleted, when=when)
+                        t"{writer}: entries up to {deleted} were deleted before the retention period ended; "
+                        t"some were written after {when}"
+                    )
                 )
                 break
 
@@ -316,19 +314,13 @@ def _check_stamps(
             at = 0.0
             valid = False
         if not valid:
-            faults.append(_("the checkpoint of {when} has an invalid timestamp").format(when=when))
+            faults.append(_(t"the checkpoint of {when} has an invalid timestamp"))
         elif at > statement.at + MAX_TIMESTAMP_DELAY_SECONDS:
-            faults.append(
-                _("the checkpoint of {when} is backdated: its timestamp is {at}").format(
-                    when=when, at=format_utc_time(at)
-                )
-            )
+            faults.append(_(t"the checkpoint of {when} is backdated: its timestamp is {format_utc_time(at)}"))
         else:
             times.append(at)
     return times, unchecked
 
 
 def _invalid_line(path: Path, line_number: int) -> Message:
-    return _("{path}: line {line_number} is not a journal entry").format(
-        path=path.name, line_number=line_number
-    )
+    return _(t"{path.name}: line {line_number} is not a journal entry")

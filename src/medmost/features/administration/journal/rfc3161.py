@@ -47,15 +47,15 @@ def request_timestamp(url: str, body: bytes) -> bytes:
             )
     except requests.RequestException as error:
         name = type(error).__name__
-        raise _unavailable(_("the service is not responding ({name})").format(name=name)) from error
+        raise _unavailable(_(t"the service is not responding ({name})")) from error
     if http_response.status_code != 200 or len(http_response.content) > MAX_RESPONSE_BYTES:
         status = http_response.status_code
-        raise _unavailable(_("the service returned status {status}").format(status=status))
+        raise _unavailable(_(t"the service returned status {status}"))
     try:
         response = TimeStampResp.load(http_response.content)
         status = response["status"]["status"].native
         if not status.startswith("granted"):
-            raise _unavailable(_("the service rejected the request ({status})").format(status=status))
+            raise _unavailable(_(t"the service rejected the request ({status})"))
         token = response["time_stamp_token"]
         info = _tst_info(token)
         digest_matches = info["message_imprint"]["hashed_message"].native == digest
@@ -102,6 +102,4 @@ def _tst_info(token: Any) -> Any:
 
 
 def _unavailable(message: Message) -> StampUnavailable:
-    return StampUnavailable(
-        "MM-JOURNAL-STAMP", _("cannot obtain a timestamp: {reason}").format(reason=message)
-    )
+    return StampUnavailable("MM-JOURNAL-STAMP", _(t"cannot obtain a timestamp: {message}"))

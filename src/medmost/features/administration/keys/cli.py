@@ -7,7 +7,7 @@ import typer
 from medmost.features.administration.keys.schemas import CreatePatientKeys, RotatedKey, RotateKey
 from medmost.terminal.execute import run_and_print
 from medmost.terminal.options import Config, Json
-from medmost.terminal.output import print_localized
+from medmost.terminal.output import out
 from medmost.translation import gettext as _
 
 app = typer.Typer()
@@ -38,29 +38,27 @@ def people(config: Config = None, json: Json = False) -> None:
 
 def print_patient_key_file(result: dict[str, str | None]) -> None:
     if result["file"]:
-        print_localized(_("Patient key file: {file}").format(file=result["file"]))
+        out.print(_(t"Patient key file: {result['file']}"))
     else:
-        print_localized(_("The file was not created because the directory is not writable"))
+        out.print(_("The file was not created because the directory is not writable"))
 
 
 def print_rotation(rotated: RotatedKey) -> None:
     if not rotated.done:
-        print_localized(_("Another process rotated the key in the meantime"))
+        out.print(_("Another process rotated the key in the meantime"))
         return
     count = rotated.bodies
-    print_localized(_("Key rotated; records re-encrypted: {count}").format(count=count))
+    out.print(_(t"Key rotated; records re-encrypted: {count}"))
     if rotated.set:
         line = f'state.key = "{rotated.set}"'
-        print_localized(
-            _(
-                "Set {line} in medmost.toml and restart medmost. Until then, the previous key also works"
-            ).format(line=line)
+        out.print(
+            _(t"Set {line} in medmost.toml and restart medmost. Until then, the previous key also works")
         )
     if rotated.former_key:
         previous_key = rotated.former_key
-        print_localized(
+        out.print(
             _(
-                "Previous key: {previous_key}. It decrypts the existing database backups: "
-                "store it with them or destroy it"
-            ).format(previous_key=previous_key)
+                t"Previous key: {previous_key}. It decrypts the existing database backups: store it with "
+                t"them or destroy it"
+            )
         )

@@ -78,7 +78,5 @@ def _write_error(path: Path, error: OSError) -> Fatal:
     message = reason(path, error, internal=True)
     return Fatal(
         "MM-KEY-FILE",
-        _(
-            "the key file cannot be replaced: {reason}. To specify a new key, use medmost key rotate --to"
-        ).format(reason=message),
+        _(t"the key file cannot be replaced: {message}. To specify a new key, use medmost key rotate --to"),
     )

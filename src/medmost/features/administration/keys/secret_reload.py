@@ -104,9 +104,7 @@ async def check_secrets(app: App) -> list[CheckFinding]:
             severity="warning",
             system=_system_of(setting),
             kind="",
-            message=_("{setting}: the secret is {days} days old, and the maximum is {max_days}").format(
-                setting=setting, days=days, max_days=max_days
-            ),
+            message=_(t"{setting}: the secret is {days} days old, and the maximum is {max_days}"),
             todo=_("replace it with a new secret; no restart is needed"),
         )
         for setting, days in (await old_secrets(app)).items()

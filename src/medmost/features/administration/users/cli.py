@@ -24,7 +24,7 @@ from medmost.i18n.choices import ROLE_LABELS
 from medmost.terminal.execute import finish, perform, run_and_confirm, run_and_print
 from medmost.terminal.formatting import at, table
 from medmost.terminal.options import Config, Json
-from medmost.terminal.output import err, lang, localized, out, print_localized
+from medmost.terminal.output import err, lang, localized, out
 from medmost.terminal.results import print_confirmation
 from medmost.translation import gettext as _
 
@@ -109,25 +109,25 @@ def _save_user(config: Path | None, request: AddUser | SetRole, json: bool) -> N
     exit_code, result = perform(config, request)
     if request.organization.strip() not in ("", ALL_ORGANIZATIONS):
         message = _("The clinic limits lists and figures. A search still finds the patients of all clinics.")
-        err.print(localized(message))
+        err.print(message)
     if MISSING_ORGANIZATION in result:
         message = _(
             "The clerk sees no patients until you assign a clinic, or all: "
             "medmost user role {name} clerk --organization OID"
         )
-        err.print(localized(message.format(name=request.name)), style="yellow")
+        err.print(message.format(name=request.name), style="yellow")
     if UNKNOWN_ORGANIZATION in result:
         message = _(
             "The user is saved, but no known clinic has this OID, so the user sees no bookings to enter. "
             "Check the OID in the list of clinics."
         )
-        err.print(localized(message), style="yellow")
+        err.print(message, style="yellow")
     if login := result.get("expected_login"):
         message = _(
             "The clinic will apply when {login} first signs in through OpenID. "
             "If this user has signed in before, use the name from `medmost user list` instead."
         )
-        err.print(localized(message.format(login=login)), style="yellow")
+        err.print(message.format(login=login), style="yellow")
     finish((exit_code, result), json, at_terminal=print_confirmation)
 
 
@@ -136,11 +136,7 @@ def _prompt_role(name: str) -> str:
     if sys.stdin.isatty():
         return str(typer.prompt(f"{localized(_('Role'))} ({', '.join(Role)})", default=Role.VIEWER.value))
     err.print(
-        localized(
-            _(
-                "No role specified: {name} is read-only (viewer). To change it: medmost user role {name} ROLE"
-            ).format(name=name)
-        )
+        _(t"No role specified: {name} is read-only (viewer). To change it: medmost user role {name} ROLE")
     )
     return Role.VIEWER.value
 
@@ -152,31 +148,23 @@ def _read_password() -> str:
         password = str(typer.prompt(localized(_("Password")), hide_input=True))
         if password == typer.prompt(localized(_("Repeat the password")), hide_input=True):
             return password
-        err.print(localized(_("The passwords do not match. Try again.")))
+        err.print(_("The passwords do not match. Try again."))
 
 
 def print_users(rows: list[Account]) -> None:
     """Print the accounts and their roles as a table."""
     if not rows:
-        print_localized(_("There are no users: medmost user add NAME --role admin"))
+        out.print(_("There are no users: medmost user add NAME --role admin"))
         return
-    users_table = table(
-        localized(_("name")),
-        localized(_("role")),
-        localized(_("added")),
-        localized(_("by")),
-        "",
-    )
+    users_table = table(_("name"), _("role"), _("added"), _("by"), "")
     for user in rows:
         status = localized(_("disabled")) if user.disabled else ""
         if user.expected_login and not user.disabled:
-            status = localized(
-                _("awaits the first OpenID sign-in of {login}").format(login=user.expected_login)
-            )
+            status = localized(_(t"awaits the first OpenID sign-in of {user.expected_login}"))
         role = f"{ROLE_LABELS[lang()].get(user.role, user.role)} ({user.role})"
         if user.organization == NO_ORGANIZATION:
             role += ", " + localized(_("no clinic is assigned"))
         elif user.organization:
-            role += ", " + localized(_("double entry: {oid}").format(oid=user.organization))
+            role += ", " + localized(_(t"double entry: {user.organization}"))
         users_table.add_row(user.name, role, at(user.since), user.by, status)
     out.print(users_table)

@@ -241,9 +241,9 @@ def _require_local_account(tx: Transaction, name: str) -> None:
         raise Fatal(
             "MM-USER-OPENID",
             _(
-                "{name} signs in through the OpenID provider, which manages the password and the role. "
-                "To set an organization or a SNILS, specify the current role, {role}"
-            ).format(name=name, role=account.role),
+                t"{name} signs in through the OpenID provider, which manages the password and the role. To "
+                t"set an organization or a SNILS, specify the current role, {account.role}"
+            ),
         )
 
 
@@ -259,8 +259,7 @@ def _require_another_administrator(tx: Transaction, name: str) -> None:
     ]
     if administrators == [name]:
         raise Fatal(
-            "MM-USER-LAST",
-            _("{name} is the only administrator: give this role to another user first").format(name=name),
+            "MM-USER-LAST", _(t"{name} is the only administrator: give this role to another user first")
         )
 
 
@@ -273,9 +272,7 @@ def _write_journal_entry(tx: Transaction, app: App, action: str, actor: str, **d
 def _parse_role(role: str) -> Role:
     if role not in tuple(Role):
         allowed = ", ".join(Role)
-        raise Fatal(
-            "MM-USER-ROLE", _("unknown role {role}; allowed: {allowed}").format(role=role, allowed=allowed)
-        )
+        raise Fatal("MM-USER-ROLE", _(t"unknown role {role}; allowed: {allowed}"))
     return Role(role)
 
 
@@ -292,8 +289,8 @@ def _parse_organization(text: str) -> str | None:
 
 
 def _name_taken(name: str) -> Fatal:
-    return Fatal("MM-USER-TAKEN", _("the name {name} is taken").format(name=name))
+    return Fatal("MM-USER-TAKEN", _(t"the name {name} is taken"))
 
 
 def _unknown_user(name: str) -> Fatal:
-    return Fatal("MM-USER-NONE", _("user {name} does not exist").format(name=name))
+    return Fatal("MM-USER-NONE", _(t"user {name} does not exist"))

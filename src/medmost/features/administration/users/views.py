@@ -92,7 +92,7 @@ async def user_action(request: WebRequest, ports: Ports) -> Response[str] | Redi
     operations = _changes(**entered) | {"add": AddUser(**entered), "prepare": prepare}
     try:
         if action not in operations:
-            raise Fatal("MM-WEB-ACT", _("unknown action: {action}").format(action=action))
+            raise Fatal("MM-WEB-ACT", _(t"unknown action: {action}"))
         result = await ports.run(operations[action])
     except MedmostError as error:
         return await _render_page(request, ports, error, entered | {"act": action})

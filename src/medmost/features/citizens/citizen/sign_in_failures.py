@@ -142,7 +142,7 @@ def _reason(error: MedmostError) -> Message:
     if error.code == "MM-SYS-DENIED":
         return _("access is denied (status 401 or 403)")
     if isinstance(error, Refused) and error.code == "MM-LINK-TOKEN":
-        return _("token validation failed: {reason}").format(reason=error.reason)
+        return _(t"token validation failed: {error.reason}")
     return Message.of(error)
 
 

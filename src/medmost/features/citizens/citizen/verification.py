@@ -93,7 +93,7 @@ def _cause(
     """Return why a card was not confirmed, or None if the number's check digit suggests a typing error."""
     code = "MM-LINK-NOT-CONFIRMED"
     if holder.first_name is None and not holder.child:
-        return Failure(MISSING_NAME, code, _("the account lacks the claim {claim}").format(claim=name_claim))
+        return Failure(MISSING_NAME, code, _(t"the account lacks the claim {name_claim}"))
     if verdict.answer == "ambiguous" and verdict.reasons not in (("policy",), ("status",)):
         reason = _("the card and the account differ in, or lack: {fields}")
         return Failure(MISMATCH, code, reason.format(fields=", ".join(verdict.reasons)))

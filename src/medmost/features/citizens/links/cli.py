@@ -25,7 +25,7 @@ from medmost.features.citizens.links.schemas import (
 from medmost.terminal.execute import exit_for_error, fetch, finish, perform, run_and_confirm, run_and_print
 from medmost.terminal.formatting import table, translate
 from medmost.terminal.options import Config, Json, Since, Until, days, pair_id
-from medmost.terminal.output import err, lang, localized, out, print_localized
+from medmost.terminal.output import err, lang, localized, out
 from medmost.terminal.progress import show_progress
 from medmost.translation import Message
 from medmost.translation import gettext as _
@@ -74,7 +74,7 @@ def import_(
     with show_progress("file"):
         consents = read_consents(file)
     for remark in remarks_on(consents):
-        err.print(localized(remark), markup=False)
+        err.print(remark, markup=False)
     report: dict[str, Any] = {"skipped_sheets": consents.skipped} if consents.skipped else {}
     if dry_run:
         today = datetime.now(UTC).date()
@@ -211,25 +211,16 @@ def _consent_of(file: Path) -> dict[str, Any]:
     except OSError as error:
         raise exit_for_error(unreadable(file, error)) from error
     if not paper.strip(b"\0\t\r\n "):
-        raise exit_for_error(
-            Fatal("MM-CLI-FILE", _("{file} is empty: scan the consent again").format(file=file))
-        )
+        raise exit_for_error(Fatal("MM-CLI-FILE", _(t"{file} is empty: scan the consent again")))
     return {"file": file.name, "sha256": hashlib.sha256(paper).hexdigest()}
 
 
 def print_links(rows: list[Link]) -> None:
     """Print a table of links, with the reason for each rejection or suspension."""
     if not rows:
-        print_localized(_("No linked policies"))
+        out.print(_("No linked policies"))
         return
-    listed = table(
-        "ID",
-        localized(_("account")),
-        localized(_("policy")),
-        translate("State"),
-        localized(_("consent text")),
-        localized(_("last day")),
-    )
+    listed = table("ID", _("account"), _("policy"), translate("State"), _("consent text"), _("last day"))
     for link in rows:
         cause = link.refusal or link.suspension
         state = LINK_STATE_LABELS[lang()].get(link.state, link.state)
@@ -243,7 +234,7 @@ def print_links(rows: list[Link]) -> None:
             last_day_of(link.paper, lang()),
         )
     out.print(listed)
-    print_localized(_("Total: {count}").format(count=len(rows)))
+    out.print(_(t"Total: {len(rows)}"))
 
 
 def _line(rejected: dict[str, Any]) -> int:
@@ -255,14 +246,10 @@ def _not_checked(rows: list[dict[str, Any]], *, dry_run: bool) -> None:
     """Report the rows that could not be verified with EMIAS, the reason and what happens next."""
     cause = rows[0]
     lines = _spans(sorted(map(_line, rows)))
-    message = _("{code}: lines {lines}: {cause}.").format(
-        code=cause["code"], lines=lines, cause=Message.from_dict(cause)
-    )
+    message = _(t"{cause['code']}: lines {lines}: {Message.from_dict(cause)}.")
     if not dry_run:
-        message = _(
-            "{reason} They will be verified when the system is available. See medmost link list"
-        ).format(reason=message)
-    err.print(localized(message), markup=False)
+        message = _(t"{message} They will be verified when the system is available. See medmost link list")
+    err.print(message, markup=False)
 
 
 def _spans(numbers: list[int]) -> str:
@@ -282,11 +269,7 @@ def linked(result: dict[str, Any]) -> None:
     for name, title in (("wordings", _("consent text")), ("statuses", _("status"))):
         if not (wordings := result.get(name)):
             continue
-        listed = table(
-            localized(title),
-            localized(_("rows")),
-            localized(_("accepted")),
-        )
+        listed = table(title, _("rows"), _("accepted"))
         for wording in wordings:
             accepted = localized(_("yes")) if wording["accepted"] else localized(_("no"))
             listed.add_row(Text(wording["text"]), str(wording["count"]), accepted)
@@ -296,22 +279,20 @@ def linked(result: dict[str, Any]) -> None:
     if "would_link" in result:
         number = result["would_link"]
         message = _(
-            "{number} would be linked, {present} already linked, {refused} rejected; nothing was changed"
-        ).format(number=number, present=present, refused=rejected)
+            t"{number} would be linked, {present} already linked, {rejected} rejected; nothing was changed"
+        )
     else:
         number = len(result["linked"])
-        message = _("{number} linked, {present} already linked, {refused} rejected").format(
-            number=number, present=present, refused=rejected
-        )
+        message = _(t"{number} linked, {present} already linked, {rejected} rejected")
     if unchecked := len(result.get("unchecked", ())):
-        message = _("{reason}; {unchecked} not checked").format(reason=message, unchecked=unchecked)
-    print_localized(message)
+        message = _(t"{message}; {unchecked} not checked")
+    out.print(message)
 
 
 def not_linked(result: dict[str, Any]) -> None:
     """Print each rejected row to stderr, and a notice if reading the backlog is postponed."""
     for row in result["refused"]:
-        location = localized(_("line {line}, policy").format(line=_line(row)))
+        location = localized(_(t"line {_line(row)}, policy"))
         if "sheet" in row:
             location = localized(
                 _('sheet "{sheet}", {location}').format(sheet=row["sheet"], location=location)
@@ -321,12 +302,6 @@ def not_linked(result: dict[str, Any]) -> None:
     if unchecked := result.get("unchecked"):
         _not_checked(unchecked, dry_run="would_link" in result)
     if result["rounded"]:
-        err.print(localized(ROUNDED))
+        err.print(ROUNDED)
     if result["later"]:
-        err.print(
-            localized(
-                _("{later}: the backlog will be read when the system is available").format(
-                    later=result["later"]
-                )
-            )
-        )
+        err.print(_(t"{result['later']}: the backlog will be read when the system is available"))

@@ -154,10 +154,7 @@ def read_consents(file: Path, content: bytes | None = None) -> ConsentList:
         raise unreadable(file, error) from error
     except TableError as error:
         columns = ", ".join(name for name in _NAMES if name not in _VALIDITY_COLUMNS)
-        raise Fatal(
-            "MM-CLI-FILE",
-            _("{file}: {error}; expected columns: {columns}").format(file=file, error=error, columns=columns),
-        ) from error
+        raise Fatal("MM-CLI-FILE", _(t"{file}: {error}; expected columns: {columns}")) from error
 
 
 def _consents_in(file: Path, table: Table) -> ConsentList:
@@ -277,9 +274,9 @@ def _reject_misspelled(file: Path, table: Table, unknown: list[str]) -> None:
             raise Fatal(
                 "MM-CLI-FILE",
                 _(
-                    '{file}: line {line}: the column "{header}" looks like {name}: rename it to {name} or '
-                    "remove it"
-                ).format(file=file, line=table.head.number, header=header, name=name),
+                    t'{file}: line {table.head.number}: the column "{header}" looks like {name}: rename it '
+                    t"to {name} or remove it"
+                ),
             )
 
 
@@ -320,9 +317,9 @@ def _cell_count_error(table: Table, line: SheetRow) -> dict[str, Any]:
         table,
         line,
         _(
-            "the row has {cells} cells, but the header has {columns} columns: quote any value that contains "
-            "the delimiter"
-        ).format(cells=cells, columns=columns),
+            t"the row has {cells} cells, but the header has {columns} columns: quote any value that contains "
+            t"the delimiter"
+        ),
     )
 
 

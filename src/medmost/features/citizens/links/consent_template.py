@@ -92,9 +92,9 @@ def _check_placeholders(source: YamlSource, field: str, text: str, builtin: str)
     if not text.strip():
         message = _("the text is empty")
     elif unknown := sorted(found - known):
-        message = _("unknown placeholder {{{unknown}}}").format(unknown=unknown[0])
+        message = _(t"unknown placeholder {{{unknown[0]}}}")
     elif missing := sorted(known - found - _OPTIONAL_PLACEHOLDERS):
-        message = _("the placeholder {{{missing}}} is missing").format(missing=missing[0])
+        message = _(t"the placeholder {{{missing[0]}}} is missing")
     else:
         return
     raise source.error(INVALID, source.line(f"$.{field}"), field, message)

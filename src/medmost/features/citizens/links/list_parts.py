@@ -42,9 +42,9 @@ def remarks_on(consents: ConsentList) -> Iterator[Message]:
         )
     for header in consents.ambiguous:
         yield _(
-            'The column "{header}" is read as the term of the consent. If it refers to the policy, rename it '
-            "to «Срок действия полиса»"
-        ).format(header=header)
+            t'The column "{header}" is read as the term of the consent. If it refers to the policy, rename '
+            t"it to «Срок действия полиса»"
+        )
     if lines := consents.short:
         numbers = ", ".join(map(str, lines[:_MAX_LISTED_LINES])) + (" …" if lines[_MAX_LISTED_LINES:] else "")
         message = _("Lines shorter than the header, whose missing cells are treated as empty: {numbers}")

@@ -176,15 +176,15 @@ async def verify_row(app: App, row: ConsentRow) -> ConsentRow | Refused:
             "policy_number",
         )
     except MedmostError as error:
-        message = _("the policy was not linked because it could not be verified: {error}").format(error=error)
+        message = _(t"the policy was not linked because it could not be verified: {error}")
         return Refused(error.code, message, means="wait")
     if policy is None:
         message = _("EMIAS has no policy with this number").map(apply_system_titles)
         system = app.systems[Side.EMIAS]
         if isinstance(system, DeclarativeSystem) and not system.can_search("policy"):
-            message = _("{reason} among those read so far: run medmost sync first").format(reason=message)
+            message = _(t"{message} among those read so far: run medmost sync first")
         elif parse.is_rounded(row.link_request.policy_number):
-            message = _("{reason}: a spreadsheet may have rounded its last digits").format(reason=message)
+            message = _(t"{message}: a spreadsheet may have rounded its last digits")
         return rejection("MM-LINK-PERSON", message, "policy_number")
     if row.birth_date is None and policy.get("policy_number") != row.link_request.policy_number:
         # Either the policy has a new number, or the system ignored the search parameters.

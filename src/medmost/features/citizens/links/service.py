@@ -74,10 +74,7 @@ async def list_links(app: App, request: ListLinks) -> list[Link]:
 def _link_filter(tx: Transaction, app: App, request: ListLinks) -> links.LinkFilter:
     if request.state and request.state not in STATES:
         allowed = ", ".join(STATES)
-        raise Fatal(
-            "MM-LINK-STATE",
-            _("unknown state {state}; allowed: {allowed}").format(state=request.state, allowed=allowed),
-        )
+        raise Fatal("MM-LINK-STATE", _(t"unknown state {request.state}; allowed: {allowed}"))
     person: dict[str, frozenset[bytes]] = {}
     if request.patient is not None:
         cipher = app.context.cipher
@@ -212,7 +209,7 @@ def resume_effect(tx: Transaction, app: App, request: ConfirmLink) -> Effect:
 def _suspended_link(tx: Transaction, app: App, id_: int) -> links.StoredLink:
     link = links.by_id(tx, app.context.cipher, id_)
     if link is None or link.state != "active" or link.suspension is None:
-        raise Fatal("MM-LINK-NONE", _("there is no suspended link {id}").format(id=id_))
+        raise Fatal("MM-LINK-NONE", _(t"there is no suspended link {id_}"))
     return link
 
 
@@ -231,7 +228,7 @@ async def confirm_link(app: App, request: ConfirmLink) -> Link:
         dropped = link_checks.confirm_link(tx, context, request.id, request.actor)
         after = links.by_id(tx, context.cipher, request.id) or before
         if (cause := after.suspension) is not None and before.suspension != Suspension.DECEASED:
-            raise Fatal(link_review.SUSPENDED, _("the link cannot be resumed: {cause}").format(cause=cause))
+            raise Fatal(link_review.SUSPENDED, _(t"the link cannot be resumed: {cause}"))
         if before.policy_pair is not None:
             task_items.end_waits(tx, [before.policy_pair])
         compare_policies(tx, context, dropped)
@@ -250,7 +247,7 @@ async def revoke_link(app: App, request: RevokeLink) -> Revoked:
     consequences = consequences_of(terms_of(app.config, app.context.mappings))
     receipt = partial(store_receipt, link_id=request.id, consequences=consequences)
     if not await withdraw_durably(app.context, app.database, request.id, request.actor, receipt):
-        raise Fatal("MM-LINK-NONE", _("there is no active link {id}").format(id=request.id))
+        raise Fatal("MM-LINK-NONE", _(t"there is no active link {request.id}"))
     if reason := mask_user_text(request.reason.strip()[:500]):
         entry = {"act": "link.reason", "actor": request.actor, "link": request.id, "reason": reason}
         await app.database.write(lambda tx: append_journal_entry(tx, app, entry))

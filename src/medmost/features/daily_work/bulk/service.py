@@ -91,8 +91,9 @@ async def propose_bulk(app: App, request: ProposeBulk) -> BulkPreview:
         raise Fatal(
             "MM-BULK-ACT",
             _(
-                "invalid bulk action: use one of {actions}, and specify exactly one decision for conflicts"
-            ).format(actions=", ".join(ACTIONS)),
+                t"invalid bulk action: use one of {', '.join(ACTIONS)}, and specify exactly one decision for "
+                t"conflicts"
+            ),
         )
     kinds = resolve_kinds(app, request.kind or None)
 
@@ -313,14 +314,12 @@ def _similar_group(
     take = request.take
     conflict = conflicts.by_id(tx, app.context.cipher, request.id)
     if conflict is None or conflict.state != "open":
-        raise Fatal("MM-CONFLICT-GONE", _("there is no open conflict {id}").format(id=request.id))
+        raise Fatal("MM-CONFLICT-GONE", _(t"there is no open conflict {request.id}"))
     if conflict.field == WHOLE_RECORD:  # it has no similar ones
         return conflict, [conflict.id], decision_effect(tx, app, ResolveConflict(id=conflict.id, take=take))
     groups = grouping.group_similar(tx, app, conflict.kind, conflict.field)
     ids = groups.get(grouping.signature(conflict), [conflict.id])
-    summary = _("Keeps the value of {system} in similar conflicts: {count}.").format(
-        system=SYSTEM_NAMES[take], count=len(ids)
-    )
+    summary = _(t"Keeps the value of {SYSTEM_NAMES[take]} in similar conflicts: {len(ids)}.")
     if len(ids) > MAX_WITHOUT_APPROVAL:  # the approver reviews the list
         return conflict, ids, Effect((f"like conflict {conflict.id}: propose {take}",), summary=summary)
     damage = Damage("overwrite", Side(take).other.value, conflict.kind, len(ids))
@@ -552,7 +551,7 @@ async def _get_proposal(app: App, id_: int) -> StoredBulk:
 def _load_proposal(tx: Transaction, app: App, id_: int) -> StoredBulk:
     bulk = bulk_proposals.by_id(tx, app.context.cipher, id_)
     if bulk is None:
-        raise Fatal("MM-BULK-NONE", _("proposal {id} does not exist").format(id=id_))
+        raise Fatal("MM-BULK-NONE", _(t"proposal {id_} does not exist"))
     return bulk
 
 

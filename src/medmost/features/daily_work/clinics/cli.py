@@ -30,7 +30,7 @@ from medmost.i18n.formatting import format_number
 from medmost.terminal.execute import ask_in_terminal, fetch, run_and_print
 from medmost.terminal.formatting import display_name, table, translate
 from medmost.terminal.options import Config, Json, Kind
-from medmost.terminal.output import lang, localized, out, print_localized
+from medmost.terminal.output import lang, localized, out
 from medmost.translation import Message
 from medmost.translation import gettext as _
 
@@ -115,9 +115,9 @@ def print_change(change: ConnectionChange) -> None:
     out.print(grid)
     if proposers:
         message = _("Proposed by {users}. To approve, a different user must run medmost clinics connect.")
-        print_localized(message.format(users=", ".join(sorted(proposers))))
+        out.print(message.format(users=", ".join(sorted(proposers))))
     for warning in change.warnings:
-        print_localized(Message(warning["ru"], warning["en"]))
+        out.print(Message(warning["ru"], warning["en"]))
 
 
 def _print_proposals_for(connections: list[ClinicConnection], config: Config) -> None:
@@ -138,7 +138,7 @@ def print_proposal(proposal: ConnectionProposal) -> None:
         for name, waiting in proposal.waiting.items()
     )
     out.print(f"\n{title}: {', '.join(names)}")
-    print_localized(_("Proposal ID: {id}").format(id=proposal.id))
+    out.print(_(t"Proposal ID: {proposal.id}"))
     if proposal.departments:
         out.print(f"{translate('Departments that are connected too')}: {proposal.departments}")
     out.print(f"{translate('Records waiting')} – {'; '.join(counts)}")
@@ -146,7 +146,7 @@ def print_proposal(proposal: ConnectionProposal) -> None:
 
 
 def print_others(others: ClinicConnection) -> None:
-    print_localized(_("Other clinics (others): {state}").format(state=_describe_entry(others)))
+    out.print(_(t"Other clinics (others): {_describe_entry(others)}"))
 
 
 def _describe_entry(clinic: ClinicConnection) -> str:
@@ -158,7 +158,7 @@ def _describe(disconnected_kinds: list[str], proposed_kinds: list[str]) -> str:
     state = _("connected")
     if disconnected_kinds:
         state = _("not connected: {kinds}").format(kinds=", ".join(map(display_name, disconnected_kinds)))
-    return localized(_("{state}; awaits approval").format(state=state) if proposed_kinds else state)
+    return localized(_(t"{state}; awaits approval") if proposed_kinds else state)
 
 
 def _describe_clinic(clinic: ClinicActivity) -> Group:
@@ -180,7 +180,7 @@ def _describe_clinic(clinic: ClinicActivity) -> Group:
 
 def print_clinics(rows: list[ClinicActivity]) -> None:
     if not rows:
-        print_localized(_("No clinics found."))
+        out.print(_("No clinics found."))
         return
     headings = (
         _("Clinic"),

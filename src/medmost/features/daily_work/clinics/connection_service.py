@@ -311,7 +311,7 @@ def _describe_steps(tx: Transaction, app: App, steps: list[_Step]) -> Effect:
             kinds = (kind_heading(app, kind) for kind in dict.fromkeys(step.kind for step in selected))
             sentences.append(sentence.format(clinics=join("; ", titles), kinds=join(", ", kinds)))
     if proposers := sorted({step.proposal.by for step in visible if step.proposal}):
-        sentences.append(_("Proposed by {users}.").format(users=", ".join(proposers)))
+        sentences.append(_(t"Proposed by {', '.join(proposers)}."))
     publishes = any(step.action == "connect" for step in visible)
     return Effect(
         targets=tuple(msgspec.json.encode(step).decode() for step in steps),

@@ -39,7 +39,7 @@ def describe_failure(reason: str) -> Message:
     if "CERTIFICATE_VERIFY_FAILED" in reason:
         return _("the server's certificate is not trusted")
     if status := _STATUS.search(reason):
-        return _("the server rejected it with status {status}").format(status=status[1])
+        return _(t"the server rejected it with status {status[1]}")
     if _NO_CONNECTION.search(reason):
         return _("there is no connection to the server")
     return _("the reason is in medmost's log, under “notification not delivered”")

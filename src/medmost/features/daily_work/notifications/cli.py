@@ -14,7 +14,7 @@ from medmost.i18n.choices import EVENT_LABELS
 from medmost.terminal.execute import run_and_confirm, run_and_print
 from medmost.terminal.formatting import at, display_name, table, translate
 from medmost.terminal.options import Config, Json
-from medmost.terminal.output import lang, localized, out, print_localized
+from medmost.terminal.output import lang, localized, out
 from medmost.translation import gettext as _
 
 app = typer.Typer()
@@ -47,7 +47,7 @@ def ack(config: Config = None, json: Json = False) -> None:
 def print_test_results(rows: list[Taken]) -> None:
     """Print whether each address accepted the test notification."""
     if not rows:
-        print_localized(_("No recipients: set contacts.people in medmost.toml"))
+        out.print(_("No recipients: set contacts.people in medmost.toml"))
     for row in rows:
         outcome = (localized(_("delivered")), "") if row.taken else (localized(_("not delivered")), "red")
         out.print(
@@ -60,11 +60,9 @@ def print_test_results(rows: list[Taken]) -> None:
 def print_incidents(rows: list[Alert]) -> None:
     """Print the open incidents as a table."""
     if not rows:
-        print_localized(_("No open incidents"))
+        out.print(_("No open incidents"))
         return
-    incident_table = table(
-        localized(_("since")), localized(_("event")), localized(_("where")), translate("State")
-    )
+    incident_table = table(_("since"), _("event"), _("where"), translate("State"))
     for row in rows:
         event = EVENT_LABELS[lang()].get(row.subject or row.event, row.event)
         location = " · ".join(display_name(name) for name in (row.system, row.kind) if name)

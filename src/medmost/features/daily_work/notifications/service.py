@@ -188,9 +188,9 @@ async def remove_contact(app: App, request: RemoveContact) -> dict[str, str]:
             raise Fatal(
                 "MM-NTF-NOBODY",
                 _(
-                    "no contact with this name was added in the console: {name}; "
-                    "other contacts are defined in contacts.people"
-                ).format(name=name),
+                    t"no contact with this name was added in the console: {name}; other contacts are defined "
+                    t"in contacts.people"
+                ),
             )
         append_journal_entry(tx, app, {"act": "contact.remove", "actor": request.actor, "contact": name})
 
@@ -214,9 +214,7 @@ async def begin_silence(app: App, request: BeginSilence) -> dict[str, str]:
     if group not in ("", *EVENTS) or system not in ("", *Side):
         raise Fatal(
             "MM-NTF-SILENCE",
-            _("the event must be one of {events}, and the system must be gosuslugi or emias").format(
-                events=", ".join(EVENTS)
-            ),
+            _(t"the event must be one of {', '.join(EVENTS)}, and the system must be gosuslugi or emias"),
         )
     resolve_kinds(app, kind or None)
     until = now + timedelta(minutes=request.minutes)
@@ -303,9 +301,9 @@ async def _check_destination(app: App, url: str) -> None:
     except Forbidden as error:
         raise _contact_error(
             _(
-                "the settings do not allow notifications to {host}. An administrator can add this host to "
-                "notices.hosts"
-            ).format(host=error.host)
+                t"the settings do not allow notifications to {error.host}. An administrator can add this "
+                t"host to notices.hosts"
+            )
         ) from error
 
 
@@ -326,8 +324,7 @@ def _validate_contact(app: App, request: SaveContact) -> ConsoleContact:
     if invalid_url := next((url for url in person.urls if not is_valid_url(url)), None):
         scheme = invalid_url.partition("://")[0][:20]
         raise _contact_error(
-            _("`{scheme}…` cannot be used: enter an Apprise URL such as mailtos://…").format(scheme=scheme),
-            "urls",
+            _(t"`{scheme}…` cannot be used: enter an Apprise URL such as mailtos://…"), "urls"
         )
     if not with_method_urls(person, app.config.notices.url_templates).urls:
         raise _contact_error(
@@ -343,7 +340,7 @@ def _validate_contact(app: App, request: SaveContact) -> ConsoleContact:
     for selected, valid_values in zip((person.events, person.kinds, person.systems), allowed, strict=True):
         if set(selected or ()) - valid_values:
             names = ", ".join(sorted(valid_values))
-            raise _contact_error(_("the allowed values are: {names}").format(names=names))
+            raise _contact_error(_(t"the allowed values are: {names}"))
     return person
 
 
@@ -356,10 +353,7 @@ def _parse_contact_methods(app: App, request: SaveContact) -> dict[str, str]:
             continue
         if method not in app.config.notices.url_templates:
             raise _contact_error(
-                _("notices.{method} is not configured, so this contact method cannot be used").format(
-                    method=method
-                ),
-                method,
+                _(t"notices.{method} is not configured, so this contact method cannot be used"), method
             )
         try:
             addresses[method] = ADDRESS_PARSERS[method](text)
@@ -370,11 +364,7 @@ def _parse_contact_methods(app: App, request: SaveContact) -> dict[str, str]:
 
 def _contact_error(message: Message, field: str | None = None) -> Refused:
     """Build the validation error for a contact. `field` is the name of the invalid field."""
-    return Refused(
-        "MM-NTF-CONTACT",
-        _("invalid notification contact: {reason}").format(reason=message),
-        field=field,
-    )
+    return Refused("MM-NTF-CONTACT", _(t"invalid notification contact: {message}"), field=field)
 
 
 def _now(app: App) -> datetime:

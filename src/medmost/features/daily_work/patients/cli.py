@@ -18,7 +18,7 @@ from medmost.features.daily_work.patients.schemas import (
 from medmost.terminal.execute import exit_for_error, fetch, run_and_print
 from medmost.terminal.formatting import at, display_name, table, translate
 from medmost.terminal.options import Config, Json
-from medmost.terminal.output import lang, out, print_localized
+from medmost.terminal.output import lang, out
 from medmost.translation import gettext as _
 
 app = typer.Typer(no_args_is_help=True)
@@ -68,7 +68,7 @@ def print_patient(patient: Patient) -> None:
         )
     out.print(rows)
     if patient.more:
-        print_localized(_("More records: --after {id}").format(id=patient.more))
+        out.print(_(t"More records: --after {patient.more}"))
 
 
 def _describe(cause: Explanation) -> str:

@@ -148,7 +148,7 @@ async def read_patient(app: App, request: ReadPatient) -> list[int]:
 def _number_of(tx: Transaction, pair: int) -> bytes:
     number = store.numbers_of(tx, [pair]).get(pair)
     if number is None:
-        raise Fatal("MM-CLI-NOPAIR", _("record {id} does not exist or has no patient").format(id=pair))
+        raise Fatal("MM-CLI-NOPAIR", _(t"record {pair} does not exist or has no patient"))
     return number
 
 

@@ -19,7 +19,7 @@ from medmost.i18n.safety_stops import REASONS
 from medmost.terminal.execute import ask_in_terminal, fetch, is_interactive, run_and_confirm, run_and_print
 from medmost.terminal.formatting import at, display_name, table, translate
 from medmost.terminal.options import Config, Json
-from medmost.terminal.output import lang, localized, out, print_localized, print_wrapped
+from medmost.terminal.output import lang, localized, out, print_wrapped
 from medmost.translation import gettext as _
 
 PAGE: Final = 100
@@ -76,17 +76,11 @@ def release(
 def print_safety_stops(rows: list[SafetyStop]) -> None:
     """Print each active safety stop with its reason and the recommended action."""
     if not rows:
-        print_localized(_("No active safety stops"))
+        out.print(_("No active safety stops"))
         return
     from medmost.i18n.formatting import describe_safety_stop
 
-    stops = table(
-        "ID",
-        localized(_("code")),
-        localized(_("system")),
-        translate("Data type"),
-        localized(_("since")),
-    )
+    stops = table("ID", _("code"), _("system"), translate("Data type"), _("since"))
     for safety_stop in rows:
         kind = display_name(safety_stop.kind) if safety_stop.kind else localized(_("all"))
         system = display_name(safety_stop.system) or localized(_("both"))
@@ -120,12 +114,10 @@ def print_held_changes(safety_stop: HeldChanges) -> None:
     """Print the changes that a safety stop holds, and the command that releases one of them."""
     print_safety_stops([safety_stop])
     if not safety_stop.rows:
-        print_localized(_("No changes are held"))
+        out.print(_("No changes are held"))
         return
     counts = ", ".join(f"{display_name(kind)} {count}" for kind, count in safety_stop.count.items())
-    print_localized(
-        _("Held: {counts}; deletions {deletes}").format(counts=counts, deletes=safety_stop.deletes)
-    )
+    out.print(_(t"Held: {counts}; deletions {safety_stop.deletes}"))
     out.print(held_changes_table(safety_stop.rows))
     if safety_stop.more is not None:
         out.print(
@@ -138,13 +130,7 @@ def print_held_changes(safety_stop: HeldChanges) -> None:
 
 def held_changes_table(rows: list[HeldChange]) -> Table:
     """Return a table of the changes that a safety stop holds."""
-    change_table = table(
-        "ID",
-        translate("Data type"),
-        translate("Record"),
-        localized(_("to")),
-        translate("Action"),
-    )
+    change_table = table("ID", translate("Data type"), translate("Record"), _("to"), translate("Action"))
     for row in rows:
         operation = OPERATION_LABELS[lang()][row.does] if row.does else "–"
         fields = ", ".join(field.title[lang()] for field in row.fields or ())

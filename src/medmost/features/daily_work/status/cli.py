@@ -16,7 +16,7 @@ from medmost.i18n.formatting import describe_estimate
 from medmost.i18n.routes import describe_stall, route_advice
 from medmost.i18n.stale_lists import describe_delay
 from medmost.terminal.formatting import at, display_name, format_counts, stage, table, translate
-from medmost.terminal.output import lang, localized, out, print_localized
+from medmost.terminal.output import lang, localized, out
 from medmost.translation import Message
 from medmost.translation import gettext as _
 
@@ -40,18 +40,18 @@ def print_status(result: Status) -> None:
     for name, system in result.systems.items():
         _print_connection(system_connection(result, name, lang()), system.denied)
         if system.warning:
-            print_localized(Message(system.warning, system.warning_en or system.warning), style="bold red")
+            out.print(Message(system.warning, system.warning_en or system.warning), style="bold red")
         if system.rate_limited:
             message = _(
                 "Recent requests were rejected with status 429. Set {setting} below the system's rate limit."
             )
-            print_localized(message.format(setting=f"systems.{name}.per_minute"), style="yellow")
+            out.print(message.format(setting=f"systems.{name}.per_minute"), style="yellow")
     for channel in channel_connections(result, lang()):
         _print_connection(channel)
     rows = table(
         translate("Data type"),
         translate("Stage"),
-        localized(_("Records in sync")),
+        _("Records in sync"),
         translate("Queued"),
         translate("Needs review"),
     )
@@ -60,7 +60,7 @@ def print_status(result: Status) -> None:
         rows.add_row(
             display_name(kind),
             stage(counts.stage),
-            localized(_("{level} of {exchanged}").format(level=counts.level, exchanged=exchanged)),
+            localized(_(t"{counts.level} of {exchanged}")),
             str(counts.behind),
             format_counts({name: getattr(counts, name) for name in REVIEW_STATES}, PROBLEM_LABELS),
         )
@@ -75,10 +75,10 @@ def print_status(result: Status) -> None:
     out.print(f"{translate('Delivery queue')}: {waiting or localized(_('all delivered'))}")
     if result.unsigned:
         message = _("Documents awaiting a doctor's signature: {count}. Details: medmost documents list")
-        print_localized(message.format(count=result.unsigned), style="yellow")
+        out.print(message.format(count=result.unsigned), style="yellow")
     if code := result.commits_stalled:
         message = _("The database does not commit, so nothing is read or sent: {code}")
-        print_localized(message.format(code=code), style="bold red")
+        out.print(message.format(code=code), style="bold red")
     for entry in result.stale_lists:
         delay = describe_delay(entry.age_seconds, entry.last_error, lang())
         out.print(
@@ -107,31 +107,31 @@ def _print_excluded(result: Status) -> None:
     }
     for name, note in notes.items():
         if margin := margins.get(name):
-            print_localized(note.format(count=localized(describe_estimate(totals[name], margin))))
+            out.print(note.format(count=localized(describe_estimate(totals[name], margin))))
         elif totals[name]:
-            print_localized(note.format(count=totals[name]))
+            out.print(note.format(count=totals[name]))
     if kinds := [display_name(name) for name, counts in result.kinds.items() if counts.connecting]:
         message = _(
             "The records of newly connected clinics or channels are still being queued: {kinds}. "
             "If the service is stopped, run medmost sync"
         )
-        print_localized(message.format(kinds=", ".join(kinds)), style="yellow")
+        out.print(message.format(kinds=", ".join(kinds)), style="yellow")
 
 
 def _print_background_work(result: Status) -> None:
     if result.upgrade_steps:
         message = _("Stored data is being converted after the upgrade. Steps left: {count}")
-        print_localized(message.format(count=result.upgrade_steps), style="yellow")
+        out.print(message.format(count=result.upgrade_steps), style="yellow")
     if kinds := [display_name(name) for name, counts in result.kinds.items() if counts.rechecking]:
         message = _("Stored records are being checked after an upgrade or a change of the mapping: {kinds}")
-        print_localized(message.format(kinds=", ".join(kinds)), style="yellow")
+        out.print(message.format(kinds=", ".join(kinds)), style="yellow")
     for counts in result.kinds.values():
         if counts.reviewed is not None:
             message = _(
                 "Stored results are being reviewed after the upgrade: {checked} of {total}. "
                 "If the service is stopped, run medmost sync"
             )
-            print_localized(message.format(checked=counts.reviewed, total=counts.pairs), style="yellow")
+            out.print(message.format(checked=counts.reviewed, total=counts.pairs), style="yellow")
 
 
 def _print_connection(connection: Connection, code: str | None = None) -> None:
@@ -146,7 +146,7 @@ def _print_stalled_routes(result: Status) -> None:
     for (route, system, code), names in kinds.items():
         details = ", ".join([code, *(display_name(name) for name in names if name)])
         out.print(f"{describe_stall(route, system, lang())} ({details})", style="bold red")
-        print_localized(route_advice(route, code))
+        out.print(route_advice(route, code))
 
 
 def _print_rejected_organizations(result: Status) -> None:
@@ -163,12 +163,12 @@ def _print_tasks(tasks: TaskCounts) -> None:
         out.print(f"{translate('Outdated copies on display')}: {tasks.outdated_copies}", style="bold red")
     if tasks.open or tasks.waiting:
         message = _("Open tasks: {open}, urgent: {urgent}; waiting for a clinic: {waiting}")
-        print_localized(message.format(open=tasks.open, urgent=tasks.urgent, waiting=tasks.waiting))
+        out.print(message.format(open=tasks.open, urgent=tasks.urgent, waiting=tasks.waiting))
     totals = Counter[str]()
     for row in tasks.causes:
         totals[row.cause] += row.count
     if totals:
-        print_localized(_("Records and other items in these tasks: {count}").format(count=totals.total()))
+        out.print(_(t"Records and other items in these tasks: {totals.total()}"))
     for cause, count in totals.items():
         out.print(f"  {PROBLEM_LABELS[lang()][cause]}: {count}")
 
@@ -182,26 +182,18 @@ def _print_blockers(result: Status) -> None:
         if details.paused
     ]
     if paused:
-        print_localized(
-            _("Paused, changes are queued: {paused}. To resume: medmost resume").format(
-                paused=", ".join(paused)
-            ),
-            style="red",
+        out.print(
+            _(t"Paused, changes are queued: {', '.join(paused)}. To resume: medmost resume"), style="red"
         )
     if kinds := [display_name(name) for name, details in result.kinds.items() if details.read_again]:
-        print_localized(
-            _("The mapping has changed, so writes wait until the records are read again: {kinds}").format(
-                kinds=", ".join(kinds)
-            )
+        out.print(
+            _(t"The mapping has changed, so writes wait until the records are read again: {', '.join(kinds)}")
         )
     for safety_stop in result.brakes:
         scope = " → ".join(display_name(name) for name in (safety_stop.kind, safety_stop.system) if name)
         scope = scope or localized(_("all data types"))
-        print_localized(
-            _("Safety stop {code}: {scope}. Details: medmost safety-stops list").format(
-                code=safety_stop.code, scope=scope
-            ),
-            style="red",
+        out.print(
+            _(t"Safety stop {safety_stop.code}: {scope}. Details: medmost safety-stops list"), style="red"
         )
 
 
@@ -213,7 +205,7 @@ def print_synced(result: SyncResult) -> None:
         stopped.setdefault((system, code), []).append(display_name(kind))
     for (system, code), kinds in stopped.items():
         out.print(Text.assemble((f"{display_name(system)}: {code}", "red"), f" ({', '.join(kinds)})"))
-    print_localized(_("Records read: {read}").format(read=result.read))
+    out.print(_(t"Records read: {result.read}"))
     print_skipped(result.skipped)
     print_status(result.status)
 
@@ -223,7 +215,7 @@ def print_skipped(counts: Mapping[str, int]) -> None:
     message = _("{name}: rows skipped as unreadable: {count}. Ask the system's administrator to correct them")
     for kind, count in counts.items():
         if count:
-            print_localized(message.format(name=display_name(kind), count=count), style="red")
+            out.print(message.format(name=display_name(kind), count=count), style="red")
 
 
 def print_shift(report: ShiftReport) -> None:
@@ -241,12 +233,7 @@ def print_shift(report: ShiftReport) -> None:
         out.print(totals)
     if report.disconnected:
         out.print(describe_disconnected(report.disconnected, lang()), style="yellow")
-    incidents = table(
-        localized(_("event")),
-        localized(_("where")),
-        localized(_("since")),
-        localized(_("until")),
-    )
+    incidents = table(_("event"), _("where"), _("since"), _("until"))
     for incident in report.troubles:
         system = display_name(incident.system) if incident.system else ""
         scope = " · ".join(filter(None, (system, incident.kind_title.get(lang(), ""))))
@@ -257,12 +244,7 @@ def print_shift(report: ShiftReport) -> None:
         out.print(incidents if report.troubles else translate("No incidents in this period."))
     if report.expired:
         out.print(shift_tables.EXPIRED_NOTE.text(lang()))
-    actions = table(
-        translate("Action"),
-        translate("Count"),
-        localized(_("who")),
-        localized(_("most recent")),
-    )
+    actions = table(translate("Action"), translate("Count"), _("who"), _("most recent"))
     for row in report.acts:
         actions.add_row(action_name({"act": row.act}, lang()), str(row.count), row.actor, at(row.last))
     if report.acts or not report.more:

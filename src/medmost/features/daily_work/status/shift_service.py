@@ -60,9 +60,7 @@ def _parse_month(text: str, now: float) -> str:
             return monthly_counts.month_of(start)
     except ValueError, OverflowError:
         pass
-    raise Fatal(
-        "MM-CLI-DAY", _("expected the current or an earlier month, such as {month}").format(month=current)
-    )
+    raise Fatal("MM-CLI-DAY", _(t"expected the current or an earlier month, such as {current}"))
 
 
 def _report_incident(app: App, incident: StoredIncident) -> ShiftTrouble:

@@ -12,7 +12,7 @@ from medmost.i18n.field_errors import invalid_reason
 from medmost.terminal.execute import run_and_confirm, run_and_print
 from medmost.terminal.formatting import at, table, translate
 from medmost.terminal.options import Config, Json, Values
-from medmost.terminal.output import lang, out, print_localized
+from medmost.terminal.output import lang, out
 from medmost.translation import gettext as _
 
 
@@ -75,9 +75,9 @@ def print_task(details: TaskDetails, *, values: bool) -> None:
     if details.records:
         out.print(rows)
     if not values and any(item.cause == "refused" for item in details.items):
-        print_localized(_("To see the responses, add --values"))
+        out.print(_("To see the responses, add --values"))
     if details.more:
-        print_localized(_("More records: --after {id}").format(id=details.more))
+        out.print(_(t"More records: --after {details.more}"))
 
 
 def _wait(until: float | None) -> str:

@@ -246,9 +246,7 @@ async def update_task(app: App, request: UpdateTask) -> Task:
     until = _end_of_wait(app, request.waiting_until or "")
     note = request.note.strip()
     if len(note) > MAX_NOTE_LENGTH:
-        raise Fatal(
-            "MM-TASK-INPUT", _("the note is longer than {limit} characters").format(limit=MAX_NOTE_LENGTH)
-        )
+        raise Fatal("MM-TASK-INPUT", _(t"the note is longer than {MAX_NOTE_LENGTH} characters"))
 
     def write(tx: Transaction) -> None:
         if note:

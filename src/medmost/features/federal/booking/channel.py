@@ -69,7 +69,7 @@ class Hub:
         with calling(RouteName.FER):
             response = await self._client.call(build_envelope(str(body)), UPDATE, _error_code)
             if _error_code(response) == INTERNAL_ERROR:
-                text = _("{service} reported an internal error").format(service=FER)
+                text = _(t"{FER} reported an internal error")
                 fault = ServerFault("MM-SYS-DOWN", text, retry_after=RETRY_SECONDS, arrived=False)
                 raise explained(fault, INTERNAL_ERROR, _error_text(response))
         if error := _error_in(response):
@@ -98,7 +98,7 @@ def _error_in(response: SoapMessage) -> Refused | None:
         return None
     return Refused(
         "MM-FER-REFUSED",
-        _("FER rejected the visit status ({code})").format(code=code),
+        _(t"FER rejected the visit status ({code})"),
         said=code,
         reason=_error_text(response),
     )

@@ -27,7 +27,7 @@ from medmost.i18n.formatting import describe_estimate
 from medmost.terminal.execute import exit_for_error, fetch, finish, perform, run_and_print
 from medmost.terminal.formatting import at, display_name, table
 from medmost.terminal.options import Clinic, Config, Json, Kind, Since, Until, days
-from medmost.terminal.output import err, lang, localized, out, print_localized
+from medmost.terminal.output import err, lang, localized, out
 from medmost.translation import gettext as _
 
 app = typer.Typer()
@@ -147,14 +147,14 @@ def disclosed(config: Config = None, json: Json = False) -> None:
 
 def _show_disclosed(response: DisclosedDocuments) -> None:
     if not response.rows:
-        print_localized(_("No matching documents"))
+        out.print(_("No matching documents"))
         return
     reasons = {"test": _("a withheld test"), "note": _("a note on a shared specimen")}
     output = table("ID", "РЭМД", *localized(_("Clinic|Contains")).split("|"))
     for row in response.rows:
         output.add_row(str(row.document), row.emdr_id or row.uid, row.clinic, localized(reasons[row.reason]))
     out.print(output)
-    print_localized(_("Ask REMD's operator to withdraw these documents."))
+    out.print(_("Ask REMD's operator to withdraw these documents."))
 
 
 @app.command("sign")
@@ -172,7 +172,7 @@ def sign(
         warning = _(
             "The signature has no signing time, which REMD may require. Enable it in your signing program."
         )
-        err.print(localized(warning), style="yellow")
+        err.print(warning, style="yellow")
     finish((code, result), json, at_terminal=print_confirmation)
 
 
@@ -184,9 +184,9 @@ def show(response: DocumentList) -> None:
     if count := response.withheld:
         margin = response.withheld_margin
         withheld = localized(describe_estimate(count, margin)) if margin else count
-        out.print(localized(_("Consent withdrawn, files withheld: {withheld}").format(withheld=withheld)))
+        out.print(_(t"Consent withdrawn, files withheld: {withheld}"))
     if not response.rows:
-        print_localized(_("No matching documents"))
+        out.print(_("No matching documents"))
         return
     has_numbers = any(row.emdr_id for row in response.rows)
     titles = localized(_("Document|Record|Doctor|Created")).split("|")
@@ -201,17 +201,13 @@ def show(response: DocumentList) -> None:
 def show_missing_data(response: DocumentCheck) -> None:
     valid = response.whole
     invalid = response.lacking
-    print_localized(
-        _("{valid} records can become documents, {invalid} have missing data").format(
-            valid=valid, invalid=invalid
-        )
-    )
+    out.print(_(t"{valid} records can become documents, {invalid} have missing data"))
     if response.passing:
         message = _("Documents that were checked and pass the ministry's rules: {count}")
-        print_localized(message.format(count=response.passing), style="green")
+        out.print(message.format(count=response.passing), style="green")
     if response.violating:
         message = _("Other records, whose documents violate the ministry's rules: {count}")
-        print_localized(message.format(count=response.violating), style="red")
+        out.print(message.format(count=response.violating), style="red")
     clinics = {row.clinic for row in response.lacks_by_clinic} | {row.clinic for row in response.as_text}
     for clinic in sorted(clinics):
         _show_clinic(response, clinic)
@@ -222,20 +218,20 @@ def show_missing_data(response: DocumentCheck) -> None:
     if response.without_rules:
         message = _("Not checked against the ministry's rules, because there is no package in: {folders}")
         folders = ", ".join(f"rules/{number}/" for number in response.without_rules)
-        print_localized(message.format(folders=folders), style="yellow")
+        out.print(message.format(folders=folders), style="yellow")
     if response.wrong_units:
         _show_wrong_units(response.wrong_units)
     for warning in response.warnings:
         out.print(warning[lang()], style="yellow")
     if response.codes:
         out.print()
-        print_localized(_("Add these lines to systems.toml, fill in the official codes and restart:"))
+        out.print(_("Add these lines to systems.toml, fill in the official codes and restart:"))
         out.print(response.codes)
 
 
 def _show_clinic(response: DocumentCheck, clinic: str) -> None:
     out.print()
-    print_localized(_("Clinic {oid}").format(oid=clinic) if clinic else _("Records without a clinic"))
+    out.print(_(t"Clinic {clinic}") if clinic else _("Records without a clinic"))
     if lacks := [row for row in response.lacks_by_clinic if row.clinic == clinic]:
         output = table(*localized(_("Records|Data type|Missing data")).split("|"))
         for lack in lacks:
@@ -251,7 +247,7 @@ def _show_clinic(response: DocumentCheck, clinic: str) -> None:
 
 def _show_violations(edition: str, rows: list[RuleViolation]) -> None:
     out.print()
-    print_localized(_("{kind}, edition {edition}").format(kind=display_name(rows[0].kind), edition=edition))
+    out.print(_(t"{display_name(rows[0].kind)}, edition {edition}"))
     output = table(*localized(_("Records|Example (pair ID)|Violated rule")).split("|"))
     for row in rows:
         output.add_row(str(row.records), str(row.example), row.rule[lang()])
@@ -260,7 +256,7 @@ def _show_violations(edition: str, rows: list[RuleViolation]) -> None:
 
 def _show_wrong_units(rows: list[WrongUnit]) -> None:
     out.print()
-    print_localized(
+    out.print(
         _(
             "An earlier release gave these units a wrong or uncertain code. The text of the documents is "
             "right, and the next correction of each result fixes the code."

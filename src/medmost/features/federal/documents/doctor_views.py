@@ -192,4 +192,4 @@ async def _submit(ports: ConsolePorts, snils: str, name: str, content: bytes | R
 
 
 def _batch_error() -> Fatal:
-    return Fatal("MM-DOC-BATCH", _("select 1 to {max_batch} files").format(max_batch=MAX_BATCH))
+    return Fatal("MM-DOC-BATCH", _(t"select 1 to {MAX_BATCH} files"))

@@ -183,8 +183,9 @@ class DraftBuilder:
         else:
             cause = _("medmost has no template for another edition that REMD accepts")
         return _(
-            '{cause}. To send the other data types meanwhile, set {kind} = "none" under gosuslugi.channels'
-        ).format(cause=cause, kind=rejected.kind)
+            t'{cause}. To send the other data types meanwhile, set {rejected.kind} = "none" under '
+            t"gosuslugi.channels"
+        )
 
     def catalog(self, tx: Transaction) -> EditionCatalog:
         """Return the official status of the editions."""
@@ -386,12 +387,7 @@ class DraftBuilder:
             return (DataProblem("", *_("the document date (effectiveTime) has no time or time zone")),)
         if obstacle := self.catalog(tx).rejection_reason(edition.number, created.date()):
             return (
-                DataProblem(
-                    "",
-                    *_("edition {number} cannot be used for this date: {obstacle}").format(
-                        number=edition.number, obstacle=obstacle
-                    ),
-                ),
+                DataProblem("", *_(t"edition {edition.number} cannot be used for this date: {obstacle}")),
             )
         return ()
 
@@ -550,7 +546,7 @@ def _edition_error(number: str, reason: Message, advice: Message) -> Fatal:
 
 def _no_document_error(message: Message) -> Refused:
     code = "MM-DOC-NONE"
-    message = _("cannot create a document from this record: {reason}").format(reason=message)
+    message = _(t"cannot create a document from this record: {message}")
     return Refused(code, message, said=code, reason=message.ru)
 
 
@@ -558,9 +554,4 @@ def missing_data_error(lacks: Sequence[DataProblem]) -> Refused:
     """Return the error that lists a record's validation errors."""
     code = FORMER_DOCTOR_CODE if _FORMER_DOCTOR in lacks else "MM-DOC-FIELD"
     problems = join("; ", lacks)
-    return Refused(
-        code,
-        _("cannot create the document. {problems}").format(problems=problems),
-        said=code,
-        reason=problems.ru,
-    )
+    return Refused(code, _(t"cannot create the document. {problems}"), said=code, reason=problems.ru)

@@ -45,12 +45,12 @@ class EditionCatalog(msgspec.Struct, frozen=True):
             if self.kinds.sample:  # a sample lists only a few editions
                 return None
             version = self.kinds.version
-            return _("it is not in dictionary version {version}").format(version=version)
+            return _(t"it is not in dictionary version {version}")
         start, end = (_parse_date(self.kinds.value(number, name)) for name in ("START_DATE", "END_DATE"))
         if start is not None and day < start:
-            return _("it is valid from {start}").format(start=start)
+            return _(t"it is valid from {start}")
         if end is not None and end < day:
-            return _("it was valid until {end}").format(end=end)
+            return _(t"it was valid until {end}")
         return None
 
     def is_shown(self, number: str) -> bool | None:

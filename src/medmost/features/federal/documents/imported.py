@@ -176,14 +176,10 @@ def _check_date(
     if created is None:
         return _invalid_file(_("its date has no time or time zone"))
     if obstacle := drafts.catalog(tx).rejection_reason(edition, created.date()):
-        return _invalid_file(
-            _("edition {edition} cannot be used for its date: {obstacle}").format(
-                edition=edition, obstacle=obstacle
-            )
-        )
+        return _invalid_file(_(t"edition {edition} cannot be used for its date: {obstacle}"))
     return None
 
 
 def _invalid_file(message: Message) -> Refused:
-    message = _("invalid document from EMIAS: {reason}").format(reason=message)
+    message = _(t"invalid document from EMIAS: {message}")
     return Refused("MM-DOC-FILE", message, said="MM-DOC-FILE", reason=message.ru)

@@ -58,10 +58,7 @@ async def list_documents(app: App, request: ListDocuments) -> DocumentList:
     """Return the documents in a state. Raise Fatal MM-DOC-STATE if the state is unknown."""
     if request.state not in set(DocumentState):
         allowed = ", ".join(DocumentState)
-        raise Fatal(
-            "MM-DOC-STATE",
-            _("unknown state {state}; valid states: {allowed}").format(state=request.state, allowed=allowed),
-        )
+        raise Fatal("MM-DOC-STATE", _(t"unknown state {request.state}; valid states: {allowed}"))
     state = DocumentState(request.state)
     cipher = app.context.cipher
     kind = resolve_kinds(app, request.kind)[0] if request.kind else ""
@@ -241,7 +238,7 @@ def load_if_consented(
     work.load(document.pair for document in found.values())
     for id_ in ids:
         if id_ not in found or signer not in (None, found[id_].contents.doctor):
-            raise Fatal("MM-DOC-GONE", _("document {id} does not exist").format(id=id_))
+            raise Fatal("MM-DOC-GONE", _(t"document {id_} does not exist"))
         if not is_authorized(work, found[id_]):
             message = _(
                 "consent is withdrawn or under review, so the file of document {id} is retained but withheld"

@@ -47,9 +47,7 @@ class Signature(msgspec.Struct, frozen=True):
             <= self.valid_until.timestamp()
         ):
             raise invalid_signature(
-                _("the certificate is valid from {valid_from:%Y-%m-%d} to {valid_until:%Y-%m-%d}").format(
-                    valid_from=self.valid_from, valid_until=self.valid_until
-                )
+                _(t"the certificate is valid from {self.valid_from:%Y-%m-%d} to {self.valid_until:%Y-%m-%d}")
             )
 
     def is_newer_than(self, created: datetime) -> bool:
@@ -87,7 +85,7 @@ def _check(data: bytes, file: bytes, snils: str | None, *, gost_only: bool) -> S
     if signed["encap_content_info"]["content"].native is not None:
         raise invalid_signature(_("it embeds the file; a detached signature is required"))
     if len(signers) != 1:
-        raise invalid_signature(_("expected one signer, found {count}").format(count=len(signers)))
+        raise invalid_signature(_(t"expected one signer, found {len(signers)}"))
     certificate = next((item for item in certificates if _belongs_to_signer(item, signers[0])), None)
     if certificate is None:
         raise invalid_signature(_("it does not include the signer's certificate"))
@@ -131,7 +129,7 @@ def _check_doctor(certificate: Any, snils: str) -> None:
 def _check_digest(signer: Any, file: bytes, *, gost_only: bool) -> None:
     algorithm = signer["digest_algorithm"]["algorithm"].dotted
     if algorithm not in DIGESTS:
-        raise invalid_signature(_("unknown digest {algorithm}").format(algorithm=algorithm))
+        raise invalid_signature(_(t"unknown digest {algorithm}"))
     if gost_only and algorithm == _SHA256:
         raise invalid_signature(_("a GOST R 34.10-2012 signature is required"))
     attributes = {
@@ -148,8 +146,4 @@ def has_signing_time(signature: bytes) -> bool:
 
 
 def invalid_signature(message: Message) -> Refused:
-    return Refused(
-        "MM-DOC-SIGNATURE",
-        _("signature rejected: {reason}").format(reason=message),
-        reason=message.ru,
-    )
+    return Refused("MM-DOC-SIGNATURE", _(t"signature rejected: {message}"), reason=message.ru)

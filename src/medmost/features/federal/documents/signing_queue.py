@@ -316,9 +316,7 @@ def _resume_delivery(work: UnitOfWork, pair: int, **entry: object) -> None:
 def document_changed_error(id_: int) -> Fatal:
     return Fatal(
         "MM-DOC-CHANGED",
-        _(
-            "document {id} is no longer waiting for a signature: it is signed, or its record has changed"
-        ).format(id=id_),
+        _(t"document {id_} is no longer waiting for a signature: it is signed, or its record has changed"),
     )
 
 

@@ -38,18 +38,18 @@ def visibility_warnings(tx: Transaction, drafts: DraftBuilder, kinds: Iterable[s
             shown = catalog.is_shown(edition.number)
             if shown:
                 continue
-            warning = _("{edition}, edition {number}").format(edition=edition.name, number=edition.number)
+            warning = _(t"{edition.name}, edition {edition.number}")
             if shown is None:
                 oids = f"{KINDS_OF_DOCUMENTS}, {SHOWN_ON_PORTAL}"
                 warning = _(
-                    "{reason}: it is unknown whether citizens can see these documents. "
-                    "Load dictionaries {oids}"
-                ).format(reason=warning, oids=oids)
+                    t"{warning}: it is unknown whether citizens can see these documents. Load dictionaries "
+                    t"{oids}"
+                )
             else:
                 warning = _(
-                    "{reason}: according to the loaded dictionaries, the portal hides these documents from "
-                    "citizens"
-                ).format(reason=warning)
+                    t"{warning}: according to the loaded dictionaries, the portal hides these documents from "
+                    t"citizens"
+                )
             alternatives = ", ".join(
                 number
                 for number, other in drafts.editions.items()
@@ -57,8 +57,8 @@ def visibility_warnings(tx: Transaction, drafts: DraftBuilder, kinds: Iterable[s
             )
             if alternatives:
                 warning = _(
-                    "{reason}. Edition {alternatives} is visible to citizens: load its dictionaries and "
-                    "select it in gosuslugi.remd.editions"
-                ).format(reason=warning, alternatives=alternatives)
+                    t"{warning}. Edition {alternatives} is visible to citizens: load its dictionaries and "
+                    t"select it in gosuslugi.remd.editions"
+                )
             warnings.append(warning.as_dict())
     return warnings

@@ -122,16 +122,11 @@ class FerzlClient:
                 "MM-FERZL-DOWN", verbatim("ФЕРЗЛ: {reason}").format(reason=reason), arrived=error.arrived
             ) from None
         if response.status in (401, 403):
-            raise Fatal(
-                "MM-FERZL-TOKEN",
-                _("FERZL rejected the token (status {status})").format(status=response.status),
-            )
+            raise Fatal("MM-FERZL-TOKEN", _(t"FERZL rejected the token (status {response.status})"))
         try:
             message = read_message(response.body, response.headers)
         except InvalidEnvelope:
-            raise _invalid_response(
-                _("the response is not SOAP (status {status})").format(status=response.status)
-            ) from None
+            raise _invalid_response(_(t"the response is not SOAP (status {response.status})")) from None
         if message.name == "Fault" and is_server_failure(message, response.status):
             text = _("{service} reported an internal error").format(service=_("FERZL"))
             raise ServerFault("MM-FERZL-DOWN", text)
@@ -172,12 +167,7 @@ def read_person(message: SoapMessage, statuses: Statuses) -> RegisteredPerson | 
 
 
 def _rejection(code: str, detail: str) -> Refused:
-    return Refused(
-        "MM-FERZL-REFUSED",
-        _("FERZL rejected the request ({code})").format(code=code),
-        said=code,
-        reason=detail,
-    )
+    return Refused("MM-FERZL-REFUSED", _(t"FERZL rejected the request ({code})"), said=code, reason=detail)
 
 
 def _invalid_response(message: Bilingual) -> Transient:

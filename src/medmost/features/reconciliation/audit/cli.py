@@ -21,7 +21,7 @@ from medmost.features.reconciliation.audit.schemas import (
 from medmost.terminal.execute import run_and_print
 from medmost.terminal.formatting import at, display_name, table, translate
 from medmost.terminal.options import Config, Json, Kind
-from medmost.terminal.output import lang, localized, out, print_localized
+from medmost.terminal.output import lang, localized, out
 from medmost.translation import gettext as _
 from medmost.translation import verbatim
 
@@ -74,7 +74,7 @@ def print_period(result: ComparedPeriods) -> None:
     """Print the audit statistics of the current and the previous period side by side."""
     current = result.present
     previous = result.former
-    rows = table("", localized(_("current period")), localized(_("previous")))
+    rows = table("", _("current period"), _("previous"))
     labels = {
         "audits": localized(_("audits")),
         "objects": translate("Records", context="count"),
@@ -94,8 +94,8 @@ def _print_totals(result: AuditResult) -> None:
         translate("Data type"),
         translate("Records", context="count"),
         translate("In sync"),
-        localized(_("known differences")),
-        localized(_("new")),
+        _("known differences"),
+        _("new"),
     )
     has_others = any(row.get("other_findings") for row in result.totals)
     if has_others:
@@ -121,7 +121,7 @@ def _print_totals(result: AuditResult) -> None:
     }
     for name, note in notes.items():
         if overall[name]:
-            print_localized(note.format(count=overall[name]))
+            out.print(note.format(count=overall[name]))
 
 
 def print_audit(result: AuditResult) -> None:
@@ -130,26 +130,22 @@ def print_audit(result: AuditResult) -> None:
     print_skipped({kind: counts.skipped for kind, counts in result.kinds.items()})
     if result.lines:
         findings = table(
-            translate("Data type"),
-            localized(_("difference")),
-            translate("Record"),
-            translate("fields"),
-            localized(_("repair")),
+            translate("Data type"), _("difference"), translate("Record"), translate("fields"), _("repair")
         )
         for kind, what, key, fields, __, __, repair in result.lines:
             findings.add_row(kind, what, key, fields, repair)
         out.print(findings)
     if (omitted := len(result.findings) - len(result.lines)) > 0:
-        print_localized(_("{omitted} more: medmost audit --report FILE.html").format(omitted=omitted))
+        out.print(_(t"{omitted} more: medmost audit --report FILE.html"))
     if released := result.repaired and result.repaired.released:
-        print_localized(_("Released from quarantine: {released}").format(released=released))
+        out.print(_(t"Released from quarantine: {released}"))
     print_coverage(result)
     _print_repaired(result)
     print_repair_advice(result)
     if lost := sum(counts.lost_at_restore for counts in result.kinds.values()):
-        print_localized(_("Records lost in the restore: {count}").format(count=lost))
+        out.print(_(t"Records lost in the restore: {lost}"))
     elif result.healthy:
-        print_localized(_("No new differences"))
+        out.print(_("No new differences"))
 
 
 def _print_repaired(result: AuditResult) -> None:
@@ -159,9 +155,9 @@ def _print_repaired(result: AuditResult) -> None:
         return
     total = len(result.findings)
     repaired = max(total - len(summary.left) - len(summary.pending) - summary.listed, 0)
-    print_localized(_("Repaired: {repaired} of {total}").format(repaired=repaired, total=total))
+    out.print(_(t"Repaired: {repaired} of {total}"))
     if summary.listed:
-        print_localized(_("Awaiting an operator: {count}, see medmost tasks").format(count=summary.listed))
+        out.print(_(t"Awaiting an operator: {summary.listed}, see medmost tasks"))
     for finding in summary.held[:MAX_DISPLAYED_FINDINGS]:
         reason = localized(LABELS[finding.plan.removeprefix("person ")])
         out.print(f"  {display_name(finding.kind)} {finding.key}: {reason}")
@@ -170,19 +166,19 @@ def _print_repaired(result: AuditResult) -> None:
 def print_coverage(result: AuditResult) -> None:
     """Print the omitted comparisons, and when the oldest slice of each partial audit was verified."""
     if result.connecting:
-        print_localized(LABELS["connecting"])
+        out.print(LABELS["connecting"])
     for kind, counts in result.kinds.items():
         for remark in (LABELS[name] for name in REGISTRY_REMARKS if getattr(counts, name)):
-            print_localized(verbatim("{name}. {remark}").format(name=display_name(kind), remark=remark))
+            out.print(verbatim("{name}. {remark}").format(name=display_name(kind), remark=remark))
     for kind in result.partial:
         times = [part.verified_at for part in result.slices if part.kind == kind]
         if None in times:
             message = _("some slices have not been verified yet")
         else:
             oldest = at(min(filter(None, times)))
-            message = _("the oldest slice was verified on {oldest}").format(oldest=oldest)
+            message = _(t"the oldest slice was verified on {oldest}")
         name = display_name(kind)
-        print_localized(_("{name}: audited in part; {reason}").format(name=name, reason=message))
+        out.print(_(t"{name}: audited in part; {message}"))
 
 
 def print_repair_advice(result: AuditResult) -> None:
@@ -192,9 +188,7 @@ def print_repair_advice(result: AuditResult) -> None:
         findings = [*result.repaired.left, *result.repaired.pending]
         if findings:
             message = _("Findings not repaired: {count}, of which still queued: {queued}")
-            print_localized(
-                message.format(count=len(findings), queued=len(result.repaired.pending)), style="red"
-            )
+            out.print(message.format(count=len(findings), queued=len(result.repaired.pending)), style="red")
     # Shadow mode withdraws wrong copies, so they do not wait for a later stage.
     in_shadow = {row.kind for row in result.unsent if row.stage == "shadow"}
     waiting = [item for item in findings if not (item.kind in in_shadow and item.what in WRONG_COPIES)]
@@ -202,21 +196,17 @@ def print_repair_advice(result: AuditResult) -> None:
     unsent = {row.kind: row for row in result.unsent if row.kind in kinds}
     manual = sum(finding.plan.startswith(("person enter_", "person correct")) for finding in findings)
     if manual:
-        print_localized(
-            _("Double entry: staff must enter {manual} of them, see medmost entries list").format(
-                manual=manual
-            )
-        )
+        out.print(_(t"Double entry: staff must enter {manual} of them, see medmost entries list"))
     for row in unsent.values():
-        print_localized(
+        out.print(
             _(
-                "{title}: writes are disabled in stage {stage}. The differences will be fixed when writes "
-                "are enabled, see medmost stage show"
-            ).format(title=row.title, stage=row.stage)
+                t"{row.title}: writes are disabled in stage {row.stage}. The differences will be fixed when "
+                t"writes are enabled, see medmost stage show"
+            )
         )
     repairable = len(findings) - manual - sum(finding.kind in unsent for finding in waiting)
     has_lost = any(counts.lost_at_restore for counts in result.kinds.values())
     if has_lost and not result.repaired:
-        print_localized(_("To fix them, repeat this command with --repair"))
+        out.print(_("To fix them, repeat this command with --repair"))
     elif repairable and not result.repaired:
-        print_localized(_("To fix them: medmost audit --repair"))
+        out.print(_("To fix them: medmost audit --repair"))

@@ -85,7 +85,7 @@ def _effect_of(app: App, rows: Sequence[StoredFinding]) -> Effect:
     return Effect(
         targets=tuple(f"finding {row.id}: {row.plan}" for row in rows),
         damage=total_damage(part for row in rows for part in _damage(row)),
-        summary=_("Findings to repair: {count}. {plans}.").format(count=len(rows), plans=plans),
+        summary=_(t"Findings to repair: {len(rows)}. {plans}."),
     )
 
 

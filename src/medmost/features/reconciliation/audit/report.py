@@ -38,12 +38,7 @@ def check_target(path: Path) -> Path:
     """
     if path.suffix.lower() not in SUFFIXES:
         allowed = ", ".join(SUFFIXES)
-        raise Fatal(
-            "MM-AUDIT-REPORT",
-            _("the report file name {path} must end in one of {allowed}").format(
-                path=path.name, allowed=allowed
-            ),
-        )
+        raise Fatal("MM-AUDIT-REPORT", _(t"the report file name {path.name} must end in one of {allowed}"))
     return path
 
 
@@ -127,9 +122,7 @@ def write_report_file(path: Path, content: bytes) -> None:
         path.write_bytes(content)
     except OSError as error:
         message = reason(path, error)
-        raise Fatal(
-            "MM-AUDIT-REPORT", _("could not write the report: {reason}").format(reason=message)
-        ) from error
+        raise Fatal("MM-AUDIT-REPORT", _(t"could not write the report: {message}")) from error
 
 
 def _titles(kinds: Mapping[str, Kind], lang: Lang) -> dict[str, str]:

@@ -12,7 +12,7 @@ from medmost.features.reconciliation.migration.schemas import Migrate, Migration
 from medmost.terminal.execute import finish, perform
 from medmost.terminal.formatting import at, display_name, table
 from medmost.terminal.options import Config, Json, Kind
-from medmost.terminal.output import err, lang, localized, out, print_localized
+from medmost.terminal.output import err, lang, localized, out
 from medmost.terminal.responses import typed
 from medmost.translation import gettext as _
 
@@ -59,18 +59,16 @@ def _warn_about_ignored_limit() -> None:
         "--per-minute is ignored because the service is running. Its limits are the settings "
         "systems.gosuslugi.per_minute and systems.emias.per_minute"
     )
-    err.print(localized(message), style="yellow")
+    err.print(message, style="yellow")
 
 
 def print_migration(result: MigrationResult) -> None:
     """Print the status after a migration, the backup path, the audit result and how to sign it off."""
     print_synced(result)
     if result.backup:
-        print_localized(
-            _("Copy of the database at the start of this run: {backup}").format(backup=result.backup)
-        )
+        out.print(_(t"Copy of the database at the start of this run: {result.backup}"))
     if not result.writes_enabled:
-        print_localized(
+        out.print(
             _(
                 "The records were only read and matched, because their stages do not allow writes. "
                 "See medmost stage show, then run the migration again"
@@ -79,23 +77,23 @@ def print_migration(result: MigrationResult) -> None:
         )
         return
     if result.recent_at:
-        print_localized(_("The last 90 days were complete at {time}").format(time=at(result.recent_at)))
+        out.print(_(t"The last 90 days were complete at {at(result.recent_at)}"))
     elif result.status.unsigned:
         message = _("The last 90 days are not complete. The service sends each document when it is signed")
-        print_localized(message, style="yellow")
+        out.print(message, style="yellow")
     compared = result.compared
     if not compared:
-        print_localized(_("Audit skipped: no data type is in stage full yet"))
+        out.print(_("Audit skipped: no data type is in stage full yet"))
     elif compared.healthy:
-        print_localized(_("Audit: no new differences"))
+        out.print(_("Audit: no new differences"))
     elif not compared.findings and any(
         "registry_unavailable" in counts for counts in compared.kinds.values()
     ):
-        print_localized(LABELS["registry_unavailable"])
+        out.print(LABELS["registry_unavailable"])
     else:
-        print_localized(_("Audit: differences found, see medmost audit"))
+        out.print(_("Audit: differences found, see medmost audit"))
     run = result.run
-    print_localized(_("To sign off the result: medmost runs sign migration {run}").format(run=run))
+    out.print(_(t"To sign off the result: medmost runs sign migration {run}"))
 
 
 def print_plan(result: PlannedMigration) -> None:
@@ -112,4 +110,4 @@ def print_plan(result: PlannedMigration) -> None:
     for warning in result.warnings:
         out.print(f"! {warning[lang()]}", style="yellow")
     write_count = result.planned
-    print_localized(_("Records to send: {write_count}. Nothing was written").format(write_count=write_count))
+    out.print(_(t"Records to send: {write_count}. Nothing was written"))

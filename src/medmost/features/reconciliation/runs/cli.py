@@ -9,7 +9,7 @@ from medmost.features.reconciliation.runs.schemas import ListRuns, ReportedRun, 
 from medmost.terminal.execute import finish, perform, run_and_print
 from medmost.terminal.formatting import at, format_counts, table, translate
 from medmost.terminal.options import Config, Json
-from medmost.terminal.output import err, lang, localized, out, print_localized
+from medmost.terminal.output import err, lang, localized, out
 from medmost.translation import gettext as _
 
 app = typer.Typer()
@@ -54,23 +54,23 @@ def sign(
     code, result = perform(config, SignRun(what=what, id=id_, by=by))
     if not result.pop("writes_enabled", True):
         message = _("This migration transferred no records, because their stages did not allow writes")
-        err.print(localized(message), style="yellow")
+        err.print(message, style="yellow")
     finish((code, result), json, at_terminal=print_confirmation)
 
 
 def print_runs(rows: list[Run]) -> None:
     """Print a table of audits, plans or migrations, newest first."""
     if not rows:
-        print_localized(_("No runs yet"))
+        out.print(_("No runs yet"))
         return
-    run_table = table("ID", localized(_("started")), translate("State"), translate("Result"))
+    run_table = table("ID", _("started"), translate("State"), translate("Result"))
     for run in rows:
         state = RUN_STATE_LABELS[lang()].get(run.outcome, run.state)
         if run.stands_still:
             state += f", {translate('stalled')}"
         counts = {name: value for name, value in run.summary.items() if name in TOTAL_LABELS[lang()]}
         eta = run.progress.eta_seconds if run.state == "running" else None
-        remaining = "" if eta is None else localized(_("{eta} s left").format(eta=eta))
+        remaining = "" if eta is None else localized(_(t"{eta} s left"))
         run_table.add_row(
             str(run.id),
             at(run.started_at or run.asked_at),
@@ -79,16 +79,16 @@ def print_runs(rows: list[Run]) -> None:
         )
     out.print(run_table)
     if rows[0].outcome != "read_only" and (recent_at := rows[0].summary.get("recent_at")):
-        print_localized(_("The last 90 days were complete at {time}").format(time=at(recent_at)))
+        out.print(_(t"The last 90 days were complete at {at(recent_at)}"))
 
 
 def print_run(run: ReportedRun) -> None:
     """Print a run's result, who started it and who signed it off."""
     print_runs([run])
-    print_localized(_("Started by: {actor}").format(actor=run.actor))
+    out.print(_(t"Started by: {run.actor}"))
     if run.signed_by:
         signature = f"{run.signed_by}, {at(run.signed_at)}"
-        print_localized(_("Signed off by: {signature}").format(signature=signature))
+        out.print(_(t"Signed off by: {signature}"))
     if run.report is not None:
         command = f"medmost runs show {run.what} {run.id} --json"
-        print_localized(_("Full report: {command}").format(command=command))
+        out.print(_(t"Full report: {command}"))

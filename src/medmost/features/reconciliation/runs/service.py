@@ -101,7 +101,7 @@ def start_run_effect(tx: Transaction, app: App, request: StartRun) -> Effect:
         return Effect()
     summary = _("Starts a new run.")
     if latest:
-        summary = _("Starts a new run. The last one with these options was no. {id}.").format(id=latest.id)
+        summary = _(t"Starts a new run. The last one with these options was no. {latest.id}.")
     return Effect((f"{request.what} {_options(request)} after {latest and latest.id}",), summary=summary)
 
 
@@ -134,9 +134,9 @@ def _signable_run(tx: Transaction, request: SignRun) -> runs.RunRow:
     if run is None or run.what != request.what:
         raise not_found_error(request.id)
     if run.signed_at is not None:
-        raise Fatal("MM-RUN-SIGN", _("run {id} is already signed off").format(id=run.id))
+        raise Fatal("MM-RUN-SIGN", _(t"run {run.id} is already signed off"))
     if run.state != "done":
-        raise Fatal("MM-RUN-SIGN", _("run {id} has not completed").format(id=run.id))
+        raise Fatal("MM-RUN-SIGN", _(t"run {run.id} has not completed"))
     return run
 
 
@@ -177,7 +177,7 @@ async def sign_run(app: App, request: SignRun) -> SignedRun:
 
 
 def not_found_error(id_: int) -> Fatal:
-    return Fatal("MM-RUN-NONE", _("no such run: {id}").format(id=id_))
+    return Fatal("MM-RUN-NONE", _(t"no such run: {id_}"))
 
 
 def _response_fields(run: runs.RunRow, now: float) -> dict[str, Any]:
@@ -197,4 +197,4 @@ def _parse_run_type(name: str) -> runs.RunType:
     for what in get_args(runs.RunType):
         if name == what:
             return cast(runs.RunType, what)
-    raise Fatal("MM-CLI-RUN", _("unknown run type: {name}").format(name=name))
+    raise Fatal("MM-CLI-RUN", _(t"unknown run type: {name}"))

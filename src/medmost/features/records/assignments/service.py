@@ -44,7 +44,7 @@ async def take_record(app: App, request: TakeRecord) -> Assignment:
 
     def write(tx: Transaction) -> None:
         if pairs.still_open(tx, request.pair) is None:
-            raise Fatal("MM-CLI-NOPAIR", _("pair {pair} does not exist").format(pair=request.pair))
+            raise Fatal("MM-CLI-NOPAIR", _(t"pair {request.pair} does not exist"))
         lock_exclusive(tx)  # two users may submit at the same time
         current = assignments.get_for_pair(tx, request.pair, now)
         if current is not None and current.person not in (request.actor, request.instead_of):
@@ -85,7 +85,7 @@ def _already_assigned_error(assignment: assignments.AssignmentRow) -> Fatal:
     return Fatal(
         "MM-RECORD-TAKEN",
         _(
-            "{person} has been working on this record since {since}. "
-            "To decide it yourself, take it over first"
-        ).format(person=assignment.person, since=since),
+            t"{assignment.person} has been working on this record since {since}. To decide it yourself, take "
+            t"it over first"
+        ),
     )

@@ -23,30 +23,22 @@ from medmost.i18n.choices import CONFLICT_STATE_LABELS, EDIT_LABELS, PRESENCE_LA
 from medmost.terminal.execute import ask_in_terminal, fetch, run_and_confirm, run_and_print
 from medmost.terminal.formatting import at, display_name, table, translate
 from medmost.terminal.options import Clinic, Config, Json, Kind, Older
-from medmost.terminal.output import lang, localized, out, print_error, print_localized
+from medmost.terminal.output import lang, out, print_error
 from medmost.translation import gettext as _
 
 
 def print_bulk_result(bulk: Bulk) -> None:
     """Print the number of conflicts that a bulk decision resolved, or that it needs approval."""
     if bulk.state == "proposed":
-        out.print(
-            localized(
-                _("{number} conflicts. A shift lead must approve the decision in the web console").format(
-                    number=bulk.number
-                )
-            )
-        )
+        out.print(_(t"{bulk.number} conflicts. A shift lead must approve the decision in the web console"))
     else:
-        out.print(
-            localized(_("Conflicts resolved: {done}").format(done=bulk.result.done if bulk.result else 0))
-        )
+        out.print(_("Conflicts resolved: {done}").format(done=bulk.result.done if bulk.result else 0))
 
 
 def print_conflicts(page: ConflictPage) -> None:
     """Print a table of conflicts. If values were requested, include both and indicate the likely one."""
     if not page.rows:
-        print_localized(_("No conflicts"))
+        out.print(_("No conflicts"))
         return
     has_values = page.rows[0].codes is not UNSET
     sides = tuple(map(display_name, SYSTEM_NAMES)) if has_values else ()
@@ -59,10 +51,8 @@ def print_conflicts(page: ConflictPage) -> None:
     if page.more is not None:
         shown = len(page.rows)
         total = page.count
-        print_localized(_("Showing {shown} of {total}; see --limit").format(shown=shown, total=total))
-    print_localized(
-        _("Details: medmost conflicts show ID; to resolve: medmost conflicts resolve ID --take emias")
-    )
+        out.print(_(t"Showing {shown} of {total}; see --limit"))
+    out.print(_("Details: medmost conflicts show ID; to resolve: medmost conflicts resolve ID --take emias"))
 
 
 def _format_side(row: ConflictLine, side: str) -> str:
@@ -92,20 +82,16 @@ def print_conflict(row: Conflict) -> None:
         out.print(f"{CONFLICT_STATE_LABELS[lang()][row.state]}{how}{by}")
         return
     if row.before_rollback:
-        print_localized(
+        out.print(
             _(
                 "The copy at Gosuslugi was deleted before medmost's database was restored, possibly by "
                 "medmost itself. Keep the EMIAS record unless the citizen confirms the deletion."
             )
         )
     command = f"medmost conflicts resolve {row.id} --take emias"
-    print_localized(_("To resolve: {command} (or gosuslugi)").format(command=command))
+    out.print(_(t"To resolve: {command} (or gosuslugi)"))
     if row.alike > 1:
-        print_localized(
-            _("Similar conflicts: {alike}. To resolve them all: {command} --alike").format(
-                alike=row.alike, command=command
-            )
-        )
+        out.print(_(t"Similar conflicts: {row.alike}. To resolve them all: {command} --alike"))
 
 
 conflicts_app = typer.Typer(no_args_is_help=True, help="Review and resolve conflicts")

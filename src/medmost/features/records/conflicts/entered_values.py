@@ -36,7 +36,7 @@ def doubt_about(
     day = _day_of(value) if types & {"date", "moment", "instant"} else None
 
     def impossible(reason: Message) -> Fatal:
-        return Fatal("MM-MAP-VALUE", _("{title}: {reason}").format(title=rule.title, reason=reason))
+        return Fatal("MM-MAP-VALUE", _(t"{rule.title}: {reason}"))
 
     if "name" in types:
         if not all(unicodedata.category(char)[0] in "LM" or char in _NAME_PUNCTUATION for char in value):

@@ -91,7 +91,7 @@ def restore_effect(tx: Transaction, app: App, request: RestoreValue) -> Effect:
     """
     conflict = conflicts.by_id(tx, app.context.cipher, request.id)
     if conflict is None or conflict.state not in DECIDED:
-        raise Fatal("MM-CONFLICT-GONE", _("there is no resolved conflict {id}").format(id=request.id))
+        raise Fatal("MM-CONFLICT-GONE", _(t"there is no resolved conflict {request.id}"))
     row = pairs.by_ids(tx, app.context.cipher, [conflict.pair]).get(conflict.pair)
     if (
         row is None

@@ -147,7 +147,7 @@ async def show_conflict(app: App, request: ShowConflict) -> Conflict:
     def read(tx: Transaction) -> Conflict:
         conflict = conflicts.by_id(tx, app.context.cipher, request.id)
         if conflict is None:
-            raise Fatal("MM-CLI-NOCONFLICT", _("conflict {id} does not exist").format(id=request.id))
+            raise Fatal("MM-CLI-NOCONFLICT", _(t"conflict {request.id} does not exist"))
         row = pairs.by_ids(tx, app.context.cipher, [conflict.pair]).get(conflict.pair)
         line = conflict_line(app, conflict, row, request.values)
         if request.values:
@@ -240,7 +240,7 @@ def decide(tx: Transaction, app: App, request: ResolveConflict, *, bulk: int | N
     if take:
         chosen = (row.pair.side(take).current or {}).get(conflict.field)
     elif not leave and request.field != conflict.field:
-        raise Fatal("MM-CONFLICT-FIELD", _("the conflicting field is {field}").format(field=conflict.field))
+        raise Fatal("MM-CONFLICT-FIELD", _(t"the conflicting field is {conflict.field}"))
     elif value is not None and conflict.field != "*":
         chosen = app.context.mappings[conflict.kind].typed(conflict.field, value)
     if leave and conflict.field == "*":
@@ -297,7 +297,7 @@ def _effect_on(app: App, conflict: StoredConflict, row: PairRow, request: Resolv
     doubt = doubt_about(mapping, conflict.field, mapping.typed(conflict.field, request.value), current, today)
     if doubt is None:
         return effect
-    summary = _("Writes “{value}” to both systems.").format(value=request.value)
+    summary = _(t"Writes “{request.value}” to both systems.")
     return Effect(effect.targets, losses=(Loss("unlikely value", doubt),), summary=summary)
 
 
@@ -371,14 +371,11 @@ def _is_in_flight(row: PairRow, field: str) -> bool:
 def _not_open_error(conflict: StoredConflict | None, id_: int) -> Fatal:
     """Build the error for a conflict that is not open. If a user resolved it, report who did and how."""
     if conflict is None or conflict.state != "resolved":
-        return Fatal("MM-CONFLICT-GONE", _("there is no open conflict {id}").format(id=id_))
+        return Fatal("MM-CONFLICT-GONE", _(t"there is no open conflict {id_}"))
     how = str(conflict.verdict.get("how", ""))
     decision = Message(RESOLUTION_LABELS["ru"].get(how, how), RESOLUTION_LABELS["en"].get(how, how))
     return Fatal(
-        "MM-CONFLICT-GONE",
-        _("conflict {id} was already resolved by {decided_by}: {reason}").format(
-            id=id_, decided_by=conflict.decided_by, reason=decision
-        ),
+        "MM-CONFLICT-GONE", _(t"conflict {id_} was already resolved by {conflict.decided_by}: {decision}")
     )
 
 

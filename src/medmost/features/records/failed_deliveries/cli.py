@@ -14,22 +14,16 @@ from medmost.i18n.formatting import delivery_reason
 from medmost.terminal.execute import ask_in_terminal, run_and_confirm, run_and_print
 from medmost.terminal.formatting import at, display_name, table, translate
 from medmost.terminal.options import Clinic, Config, Json, Kind, Older, Values
-from medmost.terminal.output import lang, localized, out, print_localized
+from medmost.terminal.output import lang, localized, out
 from medmost.translation import gettext as _
 
 
 def print_failed_deliveries(rows: list[FailedDelivery]) -> None:
     """Print a table of failed deliveries."""
     if not rows:
-        print_localized(_("No failed deliveries"))
+        out.print(_("No failed deliveries"))
         return
-    delivery_table = table(
-        "ID",
-        translate("Record"),
-        localized(_("to")),
-        localized(_("since")),
-        translate("Reason"),
-    )
+    delivery_table = table("ID", translate("Record"), _("to"), _("since"), translate("Reason"))
     for row in rows:
         reason = localized(
             _("{reason}, {attempts} attempts").format(
@@ -41,7 +35,7 @@ def print_failed_deliveries(rows: list[FailedDelivery]) -> None:
         key = f"{row.kind_title[lang()]} {row.key or ''}".strip()
         delivery_table.add_row(row.id, key, display_name(row.side), at(row.since), reason)
     out.print(delivery_table)
-    print_localized(
+    out.print(
         _("To retry: medmost failed-deliveries retry ID; to discard: medmost failed-deliveries drop ID")
     )
 

@@ -155,6 +155,6 @@ def _load_failed_deliveries(work: WorkingSet, ids: list[str]) -> list[deliveries
         pair, __, side = str(id_).partition(".")
         row = work.deliveries.get((int(pair), side)) if pair.isdigit() else None
         if row is None or not row.is_failed:
-            raise Fatal("MM-CLI-DEAD", _("no such failed delivery: {id}").format(id=id_))
+            raise Fatal("MM-CLI-DEAD", _(t"no such failed delivery: {id_}"))
         failed_deliveries.append(row)
     return failed_deliveries

@@ -28,7 +28,7 @@ from medmost.operations.base import LocalizedText
 from medmost.terminal.execute import fetch, finish, perform, run_and_confirm, run_and_print
 from medmost.terminal.formatting import at, table, translate
 from medmost.terminal.options import Clinic, Config, Json, Kind, Values, pair_id
-from medmost.terminal.output import lang, localized, out, print_localized
+from medmost.terminal.output import lang, localized, out
 from medmost.terminal.responses import typed
 from medmost.translation import gettext as _
 
@@ -39,10 +39,10 @@ MAX_CARDS: Final = 3
 def print_review_list(rows: list[PairSummary]) -> None:
     """Print the records that need review, with their invalid fields."""
     if not rows:
-        print_localized(_("No records need review"))
+        out.print(_("No records need review"))
         return
     out.print(pairs_table(rows))
-    print_localized(
+    out.print(
         _("Details: medmost records show ID; to check again: medmost records release --check --pair ID")
     )
 
@@ -75,12 +75,12 @@ def _outdated_cells(copy: OutdatedCopy) -> tuple[Text, str]:
 
 def _omitted(record: PairSummary | Card) -> str:
     fields = ", ".join(gap.title[lang()] for gap in record.gaps)
-    return localized(_("omitted: {fields}").format(fields=fields)) if fields else ""
+    return localized(_(t"omitted: {fields}")) if fields else ""
 
 
 def _print_delivery(delivery: PairDelivery) -> None:
     reason = f": {delivery.why[lang()]}" if delivery.reason else ""
-    next_at = localized(_("next attempt {next}").format(next=at(delivery.next)))
+    next_at = localized(_(t"next attempt {at(delivery.next)}"))
     out.print(f"  → {localized(SYSTEM_NAMES[delivery.side])}{reason}; {next_at}")
     if delivery.response:
         out.print(f"    {delivery.response}", style="red")
@@ -96,7 +96,7 @@ def print_pair(cards: list[Card]) -> None:
 
     if len(cards) > MAX_CARDS:
         out.print(_summary_table(cards))
-        print_localized(_("Details: medmost records show ID"))
+        out.print(_("Details: medmost records show ID"))
         return
 
     def title(card: Card, field: str) -> str:
@@ -113,18 +113,14 @@ def print_pair(cards: list[Card]) -> None:
         if omitted := _omitted(card):
             out.print(f"  {omitted}", style="yellow")
         if count := card.waiting_records:
-            print_localized(_("  records waiting for this one: {count}").format(count=count), style="yellow")
+            out.print(_(t"  records waiting for this one: {count}"), style="yellow")
         if card.refused:
             out.print(f"  {card.refused}", style="red")
         if card.declined:
-            print_localized(_("  last declined request: {reason}").format(reason=card.declined))
+            out.print(_(t"  last declined request: {card.declined}"))
         for side, names in SYSTEM_NAMES.items():
             side_state = card.sides[side]
-            version = (
-                localized(_("version {version}").format(version=side_state.version))
-                if side_state.ref
-                else "–"
-            )
+            version = localized(_(t"version {side_state.version}")) if side_state.ref else "–"
             out.print(f"  {localized(names)}: {side_state.ref or localized(_('no record'))}, {version}")
             for problem in (problem for problem in card.unfit if problem.side == side):
                 reason = invalid_reason(problem.reason, problem.allowed, lang())
@@ -145,9 +141,9 @@ def print_pair(cards: list[Card]) -> None:
             _print_delivery(delivery)
         for field in card.conflicts:
             name = title(card, field)
-            print_localized(_("  conflict: {name}").format(name=name), style="yellow")
+            out.print(_(t"  conflict: {name}"), style="yellow")
         entry_count = len(card.story)
-        print_localized(_("  audit log entries: {entry_count} (--json)").format(entry_count=entry_count))
+        out.print(_(t"  audit log entries: {entry_count} (--json)"))
 
 
 def _state(card: Card) -> str:

@@ -163,7 +163,5 @@ def _reject_duplicates(rows: list[PairRow]) -> None:
             raise Fatal("MM-CLI-TWINS", message.format(systems=systems))
         raise Fatal(
             "MM-CLI-TWINS",
-            _(
-                "duplicate records still exist ({systems}): delete the extra record in that system first"
-            ).format(systems=systems),
+            _(t"duplicate records still exist ({systems}): delete the extra record in that system first"),
         )

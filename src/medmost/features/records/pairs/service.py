@@ -358,7 +358,7 @@ def _delivery(row: deliveries.Delivery, pair: Pair, include_values: bool) -> Pai
 def _get_pair(tx: Transaction, app: App, id_: int) -> PairRow:
     row = pairs.by_ids(tx, app.context.cipher, [id_]).get(id_)
     if row is None:
-        raise Fatal("MM-CLI-NOPAIR", _("pair {id} does not exist").format(id=id_))
+        raise Fatal("MM-CLI-NOPAIR", _(t"pair {id_} does not exist"))
     return row
 
 

@@ -26,7 +26,7 @@ from medmost.i18n.labels import Choices, Label
 from medmost.terminal.execute import run_and_confirm, run_and_print
 from medmost.terminal.formatting import at, display_name, table, translate
 from medmost.terminal.options import Config, Json, Kind
-from medmost.terminal.output import lang, localized, out, print_localized
+from medmost.terminal.output import lang, localized, out
 from medmost.translation import gettext as _
 from medmost.translation import pgettext
 
@@ -160,7 +160,7 @@ def _print_entry(entry: Entry) -> None:
     if entry.entered is not UNSET:
         from medmost.features.rollout.double_entry.value_rows import value_rows
 
-        rows = table(translate("Field"), "medmost", localized(_("staff")))
+        rows = table(translate("Field"), "medmost", _("staff"))
         for title, planned, entered in value_rows(entry, lang()):
             rows.add_row(title, planned or "–", entered or "–")
         out.print(rows)
@@ -186,7 +186,7 @@ def _print_entries(page: EntryPage) -> None:
             + ", ".join(f"{_verdict_label(verdict)} {count}" for verdict, count in counts.items())
         )
     if not page.counts:
-        print_localized(_("Nothing to compare yet"))
+        out.print(_("Nothing to compare yet"))
 
 
 def _print_corrections(corrections: Corrections) -> None:
@@ -195,7 +195,7 @@ def _print_corrections(corrections: Corrections) -> None:
             f"{row.id}  {display_name(row.correct_at)}  "
             f"{display_name(row.kind)} {format_key(row.key, lang())}  {_field_titles(row)}"
         )
-    print_localized(_("To correct: {count}").format(count=len(corrections.rows)))
+    out.print(_(t"To correct: {len(corrections.rows)}"))
 
 
 def _group_name(column: str, value: str) -> str:
@@ -205,7 +205,7 @@ def _group_name(column: str, value: str) -> str:
 def _print_statistics(rows: list[EntryCounts]) -> None:
     """Print the error rates of medmost and of users. Undecided comparisons count as medmost errors."""
     if not rows:
-        print_localized(_("Nothing to compare yet"))
+        out.print(_("Nothing to compare yet"))
         return
     statistics = table()
     keys = ("kind", "day", "operation", "organization", "field")

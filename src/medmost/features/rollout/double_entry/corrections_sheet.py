@@ -29,10 +29,7 @@ def check_sheet(target: Path) -> Path:
     """Validate the output path before any work is done. Raise `Fatal` (MM-ENTRY-FILE) if it is invalid."""
     if target.suffix != ".xlsx" or not target.parent.is_dir():
         raise Fatal(
-            "MM-ENTRY-FILE",
-            _("cannot write {target}: specify an .xlsx file in an existing directory").format(
-                target=target.name
-            ),
+            "MM-ENTRY-FILE", _(t"cannot write {target.name}: specify an .xlsx file in an existing directory")
         )
     return target
 

@@ -91,10 +91,10 @@ def reviewable_comparison(
         organization in ("", comparison.organization) and may_judge(WorkingSet(tx, context), comparison)
     )
     if comparison is None or hidden or not (comparison.verdict in reviewable or _is_shadow(comparison)):
-        raise Fatal("MM-ENTRY-NONE", _("comparison {id} is not among the differences").format(id=id_))
+        raise Fatal("MM-ENTRY-NONE", _(t"comparison {id_} is not among the differences"))
     if verdict not in valid_verdicts:
         allowed = ", ".join(valid_verdicts)
-        raise Fatal("MM-ENTRY-VERDICT", _("invalid verdict; allowed: {allowed}").format(allowed=allowed))
+        raise Fatal("MM-ENTRY-VERDICT", _(t"invalid verdict; allowed: {allowed}"))
     return comparison
 
 

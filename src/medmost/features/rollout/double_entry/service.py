@@ -65,7 +65,7 @@ async def show_entry(app: App, request: ShowEntry) -> Entry:
     def read(tx: Transaction) -> Entry:
         comparison = comparisons.by_id(tx, request.id)
         if comparison is None or (request.organization or "") not in ("", comparison.organization):
-            raise Fatal("MM-ENTRY-NONE", _("comparison {id} does not exist").format(id=request.id))
+            raise Fatal("MM-ENTRY-NONE", _(t"comparison {request.id} does not exist"))
         kind = comparison.kind
         entry = review.entry_details(tx, app.context, comparison, values=request.values)
         entry.codes = coded_value_labels(app, kind)
@@ -163,7 +163,7 @@ async def count_entries(app: App, request: CountEntries) -> list[EntryCounts]:
     by = [name for name in GROUPING_KEYS if name in request.by]
     if not by:
         allowed = ", ".join(GROUPING_KEYS)
-        raise Fatal("MM-ENTRY-BY", _("statistics can be grouped by: {allowed}").format(allowed=allowed))
+        raise Fatal("MM-ENTRY-BY", _(t"statistics can be grouped by: {allowed}"))
     now = datetime.fromtimestamp(app.context.clock.now(), MOSCOW)
     since = f"{now - timedelta(days=request.days - 1):%Y-%m-%d}" if request.days else ""
     rows = await app.database.read(lambda tx: comparisons.sum_counters(tx, kinds, by, since=since))

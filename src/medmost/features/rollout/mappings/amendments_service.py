@@ -100,7 +100,7 @@ def amend_effect(tx: Transaction, app: App, request: AmendMapping) -> Effect:
             for other in earlier
             if not other.holds
         ),
-        summary=_("Proposes a mapping change: {change}.").format(change=describe_amendment(app, amendment)),
+        summary=_(t"Proposes a mapping change: {describe_amendment(app, amendment)}."),
     )
 
 
@@ -119,9 +119,7 @@ def describe_amendment(app: App, amendment: Amendment) -> Message:
         value=amendment.value,
         means=amendment.means,
     )
-    return (
-        _("{change}, after “{after}”").format(change=text, after=amendment.after) if amendment.after else text
-    )
+    return _(t"{text}, after “{amendment.after}”") if amendment.after else text
 
 
 def pending_amendments(tx: Transaction, kind: str) -> list[Amendment]:
@@ -209,7 +207,7 @@ def reject_effect(tx: Transaction, app: App, request: RejectMapping) -> Effect:
     described = join("; ", (describe_amendment(app, change) for change in pending))
     return Effect(
         targets=tuple(f"reject {amendment_version(change)}" for change in pending),
-        summary=_("Rejects these changes: {changes}.").format(changes=described),
+        summary=_(t"Rejects these changes: {described}."),
     )
 
 

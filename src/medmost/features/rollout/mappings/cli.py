@@ -22,7 +22,7 @@ from medmost.files.access import inherit_owner, make_directory
 from medmost.terminal.config import config_folder
 from medmost.terminal.execute import ask_in_terminal, finish, perform, run_and_confirm, run_and_print
 from medmost.terminal.options import AlwaysJson, Config, Json, KindArgument, Proposals
-from medmost.terminal.output import as_json, lang, localized, out, print_error, print_localized
+from medmost.terminal.output import as_json, lang, localized, out, print_error
 from medmost.terminal.responses import typed
 from medmost.translation import gettext as _
 from medmost.translation import join
@@ -51,12 +51,7 @@ def _load_mapping(config: Path | None, kind: str) -> KindMapping:
     mappings = _mappings(config)
     if kind not in mappings:
         allowed = ", ".join(mappings)
-        print_error(
-            Fatal(
-                "MM-CLI-KIND",
-                _("unknown data type {kind}; available: {allowed}").format(kind=kind, allowed=allowed),
-            )
-        )
+        print_error(Fatal("MM-CLI-KIND", _(t"unknown data type {kind}; available: {allowed}")))
         raise typer.Exit(2)
     return mappings[kind]
 
@@ -109,7 +104,7 @@ def check(config: Config = None, json: Json = False) -> None:
         finish((0, {"kinds": list(mappings), "version": version, "warnings": warnings}), json)
     for warning in warnings:
         out.print(warning)
-    print_localized(_("{count} data types, version {version}").format(count=len(mappings), version=version))
+    out.print(_(t"{len(mappings)} data types, version {version}"))
 
 
 def _undeclared(mapping: KindMapping) -> Iterator[str]:
@@ -118,9 +113,9 @@ def _undeclared(mapping: KindMapping) -> Iterator[str]:
     if not is_declared(mapping.rule):
         yield localized(
             _(
-                "Warning: {kind} does not declare clinical_parts, so unknown members of its records are "
-                "skipped without review"
-            ).format(kind=mapping.rule.kind)
+                t"Warning: {mapping.rule.kind} does not declare clinical_parts, so unknown members of its "
+                t"records are skipped without review"
+            )
         )
 
 
@@ -130,9 +125,10 @@ def _unreviewed(mapping: KindMapping) -> Iterator[str]:
     if kind.source is not Side.EMIAS and Side.GOSUSLUGI not in kind.review:
         yield localized(
             _(
-                "Warning: {kind} does not declare review, so deleting or renumbering a record at Gosuslugi "
-                "changes EMIAS without review. Add review.gosuslugi with deletes: all, past or none"
-            ).format(kind=kind.name)
+                t"Warning: {kind.name} does not declare review, so deleting or renumbering a record at "
+                t"Gosuslugi changes EMIAS without review. Add review.gosuslugi with deletes: all, past or "
+                t"none"
+            )
         )
 
 
@@ -157,9 +153,9 @@ def _mixed_slot(mapping: KindMapping) -> Iterator[str]:
     if names:
         yield localized(
             _(
-                "Warning: {kind} sets its own owner for {fields}, so simultaneous moves can produce a slot "
-                "that neither the citizen nor the clinic chose. Use owner: emias"
-            ).format(kind=kind.name, fields=", ".join(names))
+                t"Warning: {kind.name} sets its own owner for {', '.join(names)}, so simultaneous moves can "
+                t"produce a slot that neither the citizen nor the clinic chose. Use owner: emias"
+            )
         )
 
 
@@ -173,9 +169,9 @@ def _unfilled_fields(mapping: KindMapping) -> Iterator[str]:
             titles = join(", ", (field.title for field in fields))
             yield localized(
                 _(
-                    "{kind}: {system} will reject new records because required fields have no value "
-                    "({reason}). Add constants for them, or set creates: [{other}]"
-                ).format(kind=mapping.rule.kind, system=system_title(side), reason=titles, other=side.other)
+                    t"{mapping.rule.kind}: {system_title(side)} will reject new records because required "
+                    t"fields have no value ({titles}). Add constants for them, or set creates: [{side.other}]"
+                )
             )
 
 
@@ -218,15 +214,10 @@ def _record(file: Path) -> tuple[Any, str]:
         text = read_limited_text(file)
         return orjson.loads(text), text
     except orjson.JSONDecodeError as error:
-        print_error(
-            Fatal(
-                "MM-CLI-FILE",
-                _("{file}, line {line}: invalid JSON").format(file=file.name, line=error.lineno),
-            )
-        )
+        print_error(Fatal("MM-CLI-FILE", _(t"{file.name}, line {error.lineno}: invalid JSON")))
         raise typer.Exit(2) from error
     except UnicodeDecodeError as error:
-        print_error(Fatal("MM-CLI-FILE", _("{file} is not UTF-8").format(file=file.name)))
+        print_error(Fatal("MM-CLI-FILE", _(t"{file.name} is not UTF-8")))
         raise typer.Exit(2) from error
 
 
@@ -311,12 +302,7 @@ def crosswalk(
         raise typer.Exit(2) from error
     if name not in tables:
         available = ", ".join(tables)
-        print_error(
-            Fatal(
-                "MM-CLI-CROSSWALK",
-                _("unknown crosswalk {name}; available: {available}").format(name=name, available=available),
-            )
-        )
+        print_error(Fatal("MM-CLI-CROSSWALK", _(t"unknown crosswalk {name}; available: {available}")))
         raise typer.Exit(2)
     code, result = perform(config, ShowCrosswalk(name=name))
     rows = [

@@ -105,7 +105,7 @@ def absence_warning(kind: Message, coverage: Coverage) -> Message | None:
 
 
 def suggestion_hint(field: FieldCoverage) -> Message:
-    return _("; did you mean {path}?").format(path=field.suggestion) if field.suggestion else EMPTY
+    return _(t"; did you mean {field.suggestion}?") if field.suggestion else EMPTY
 
 
 def _has_value(place: Place, doc: Doc) -> bool:

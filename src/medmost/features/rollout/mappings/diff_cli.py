@@ -18,7 +18,7 @@ from medmost.features.rollout.mappings.schemas import (
 from medmost.mapping.crosswalk import CrosswalkTable
 from medmost.operations.results import UnknownCode
 from medmost.terminal.formatting import display_name
-from medmost.terminal.output import lang, localized, out, print_localized
+from medmost.terminal.output import lang, localized, out
 from medmost.translation import gettext as _
 from medmost.translation import verbatim
 
@@ -31,7 +31,7 @@ def outcome(change: str) -> str:
 
 def show_difference(found: list[KindDifference]) -> None:
     if not found:
-        print_localized(_("The mappings are equivalent"))
+        out.print(_("The mappings are equivalent"))
     for difference in found:
         was = difference.was[:12] or localized(_("none"))
         now = difference.now[:12] or localized(_("none"))
@@ -40,17 +40,13 @@ def show_difference(found: list[KindDifference]) -> None:
         descriptions = difference.words[lang()]
         for line in descriptions.rules:
             out.print(f"  {line}")
-        pairs = localized(
-            _("{pairs} records, {changed} affected").format(
-                pairs=difference.pairs, changed=difference.changed
-            )
-        )
+        pairs = localized(_(t"{difference.pairs} records, {difference.changed} affected"))
         out.print(f"  {pairs}")
         labels = descriptions.outcomes
         for change, number in difference.outcomes.items():
             out.print(f"  {number:>8}  {labels[change]}")
         if difference.proposal_id:
-            out.print(f"  {localized(_('Proposal ID: {id}').format(id=difference.proposal_id))}")
+            out.print(f"  {localized(_(t'Proposal ID: {difference.proposal_id}'))}")
         for example in difference.examples:
             outcomes = "; ".join(outcome(each) for each in example.outcomes)
             record = f"{format_pair_id(example.pair)} {example.key}"
@@ -67,19 +63,19 @@ def _format_location(item: DriftFinding | UnknownCode, path: str = "") -> str:
 
 def show_drift(response: DriftReport, written: Sequence[str] = ()) -> None:
     if not response.findings and not response.codes:
-        print_localized(_("The record format has not changed"))
+        out.print(_("The record format has not changed"))
     for item in response.findings:
         to = f" → {item.moved_to}" if item.moved_to else ""
         location = _format_location(item, f"{item.at}{to}")
         risk = (RISK_LABELS[lang()][item.risk], RISK_COLORS[item.risk])
         out.print(Text.assemble(f"{item.id}  ", risk, f"  {DRIFT_LABELS[lang()][item.what]}: {location}"))
         if item.clinics:
-            print_localized(
+            out.print(
                 _("Held only in these clinics: {clinics}").format(clinics="; ".join(item.clinics.values()))
             )
     _print_unknown_codes(response.codes)
     for kind, text in response.patches.items():
-        print_localized(_("Proposed for {display_name}:").format(display_name=display_name(kind)))
+        out.print(_(t"Proposed for {display_name(kind)}:"))
         out.print(text)
     for file in written:
         out.print(file)
@@ -91,11 +87,11 @@ def show_crosswalk(response: Crosswalk, crosswalk: CrosswalkTable) -> None:
         values = " · ".join("|".join(map(str, rule.wire(side))) for side in BOTH)
         out.print(f"  {code}: {values}  {title}")
     fields = ", ".join(response.fields) or localized(_("no field"))
-    print_localized(_("Used by: {fields}").format(fields=fields))
+    out.print(_(t"Used by: {fields}"))
     _print_unknown_codes(response.unknown)
 
 
 def _print_unknown_codes(codes: list[UnknownCode]) -> None:
     for unknown in codes:
-        message = localized(_("unknown code, occurrences: {count}").format(count=unknown.count))
+        message = localized(_(t"unknown code, occurrences: {unknown.count}"))
         out.print(f"{_format_location(unknown)}: {unknown.code} ({message})")

@@ -129,7 +129,7 @@ def _change(rule: RuleChange, kind: Kind, lang: str) -> str:
     parts += [label] if (label := _localize(_LABELS.get(keyword, verbatim(keyword)), lang)) else []
     if within:
         names = [_name(item, titles, lang) for item in within]
-        parts[-1] += " " + _("“{names}”").format(names=" · ".join(names)).text(lang)
+        parts[-1] += " " + _(t"“{' · '.join(names)}”").text(lang)
     was, now = (_value(item, titles, lang) for item in (rule.was, rule.now))
     return f"{', '.join(parts)} {was} → {now}".strip()
 
@@ -145,7 +145,7 @@ def _code_change(rule: RuleChange, steps: list[str], lang: str) -> str:
             for side, name in SYSTEM_NAMES.items()
             if side in rule.now
         ]
-        return _("a new code: {values}").format(values=" = ".join(wire)).text(lang)
+        return _(t"a new code: {' = '.join(wire)}").text(lang)
     if len(steps) < 3 or steps[2] not in SYSTEM_NAMES:
         return ""
     was, now = (_reads(value, in_list=steps[-1] == "reads") for value in (rule.was, rule.now))
@@ -153,9 +153,7 @@ def _code_change(rule: RuleChange, steps: list[str], lang: str) -> str:
         return ""
     values = ", ".join(f"«{value}»" for value in added)
     means = _localize(_("means the same as"), lang)
-    same = (
-        f"«{was[0]}»" if steps[-1] != "reads" else _localize(_("the code {step}").format(step=steps[1]), lang)
-    )
+    same = f"«{was[0]}»" if steps[-1] != "reads" else _localize(_(t"the code {steps[1]}"), lang)
     return f"{_localize(SYSTEM_NAMES[steps[2]], lang)} {values} {means} {same}"
 
 

@@ -130,9 +130,7 @@ def _open_findings(tx: Transaction, ids: list[int]) -> list[drift.DriftRow]:
     found = [finding for finding in drift.active(tx) if finding.id in ids]
     for id_ in ids:
         if id_ not in {finding.id for finding in found}:
-            raise Fatal(
-                "MM-CLI-DRIFT", _("finding {id} does not exist: see medmost mapping drift").format(id=id_)
-            )
+            raise Fatal("MM-CLI-DRIFT", _(t"finding {id_} does not exist: see medmost mapping drift"))
     return found
 
 

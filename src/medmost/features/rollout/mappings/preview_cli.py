@@ -10,7 +10,7 @@ from medmost.domain.record import SYSTEM_NAMES, Side
 from medmost.features.rollout.mappings.coverage import coverage_of
 from medmost.mapping.compiler import KindMapping
 from medmost.mapping.preview import RecordTrial, TrialStep, reason
-from medmost.terminal.output import lang, localized, out, print_localized
+from medmost.terminal.output import lang, localized, out
 from medmost.translation import Message
 from medmost.translation import gettext as _
 
@@ -37,7 +37,7 @@ def show_trial(mapping: KindMapping, trial: RecordTrial) -> None:
     out.print(table)
     problems = [(step, problem) for step in trial.steps for problem in step.problems]
     for step, problem in problems:
-        line = localized(_("line {line}, ").format(line=step.line)) if step.line else ""
+        line = localized(_(t"line {step.line}, ")) if step.line else ""
         out.print(
             Text(
                 f"✗ {line}{problem.field} ({step.at or '*'}): {reason(problem, lang(), step.format_ru)}",
@@ -47,7 +47,7 @@ def show_trial(mapping: KindMapping, trial: RecordTrial) -> None:
     if trial.carried:
         out.print(localized(_("Left unchanged: ")) + ", ".join(trial.carried))
     if problems:
-        print_localized(_("Invalid fields: {count}").format(count=len(problems)))
+        out.print(_(t"Invalid fields: {len(problems)}"))
     out.print(f"{target}:")
     out.out(orjson.dumps(trial.other, option=orjson.OPT_INDENT_2).decode(), highlight=False)  # never wrapped
 
@@ -57,9 +57,7 @@ def show_likely_paths(mapping: KindMapping, side: Side, doc: Any) -> None:
     message = _("Warning: the record has no {at} for the field {field}; did you mean {path}?")
     for field in coverage_of(mapping, side, [doc] if isinstance(doc, dict) else []).fields:
         if field.suggestion:
-            print_localized(
-                message.format(at=field.at, field=field.field, path=field.suggestion), style="yellow"
-            )
+            out.print(message.format(at=field.at, field=field.field, path=field.suggestion), style="yellow")
 
 
 def _cells(step: TrialStep) -> list[str | Text]:
@@ -84,4 +82,4 @@ def _value(value: Any) -> str:
     text = value if isinstance(value, str) else orjson.dumps(value).decode()
     if len(text) <= MAX_VALUE_LENGTH:
         return text
-    return text[:MAX_VALUE_LENGTH] + localized(_("… ({count} characters in total)").format(count=len(text)))
+    return text[:MAX_VALUE_LENGTH] + localized(_(t"… ({len(text)} characters in total)"))

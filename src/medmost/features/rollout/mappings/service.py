@@ -117,7 +117,7 @@ def _kinds_of(folder: Path) -> Path:
         Fatal: `folder` is not a directory.
     """
     if not folder.is_dir():
-        raise Fatal("MM-CLI-FILE", _("{directory}: no such directory").format(directory=folder))
+        raise Fatal("MM-CLI-FILE", _(t"{folder}: no such directory"))
     return folder / "kinds" if (folder / "kinds").is_dir() else folder
 
 

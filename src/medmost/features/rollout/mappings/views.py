@@ -168,6 +168,4 @@ def _document(text: str) -> Any:
     try:
         return orjson.loads(text)
     except orjson.JSONDecodeError as error:
-        raise Fatal(
-            "MM-CLI-FILE", _("line {line}: this is no JSON record").format(line=error.lineno)
-        ) from error
+        raise Fatal("MM-CLI-FILE", _(t"line {error.lineno}: this is no JSON record")) from error

@@ -27,7 +27,7 @@ from medmost.terminal.config import load, warn
 from medmost.terminal.execute import ask_in_terminal, finish, perform, run_and_print
 from medmost.terminal.formatting import at, display_name, stage, table, translate
 from medmost.terminal.options import Config, Json, Proposals
-from medmost.terminal.output import lang, localized, out, print_localized
+from medmost.terminal.output import lang, localized, out
 from medmost.translation import Message, join
 from medmost.translation import gettext as _
 
@@ -118,22 +118,18 @@ def print_stage_change(result: dict[str, str]) -> None:
         if kind not in CHANGE_DETAILS:
             out.print(f"{display_name(kind)}: {stage(current)} ({current})")
     if canceled := result.get("cancels_trial"):
-        print_localized(_("This change cancels the trial of: {kinds}").format(kinds=canceled))
+        out.print(_(t"This change cancels the trial of: {canceled}"))
     if proposed := result.get("proposed"):
         target = ", ".join(f"{stage(name)} ({name})" for name in proposed.split(","))
         command = result["next"]
-        print_localized(
-            _("Proposed stage: {target}. Another user must run: {command}").format(
-                target=target, command=command
-            )
-        )
+        out.print(_(t"Proposed stage: {target}. Another user must run: {command}"))
 
 
 def print_gates(gates: list[Gate], *, show_all: bool = False) -> None:
     """Print the promotion criteria of each kind that is on trial."""
     on_trial = [(gate, gate.trial) for gate in gates if gate.trial]
     if not on_trial:
-        print_localized(_("No data type is on trial: medmost stage set TYPE double-entry (or shadow)"))
+        out.print(_("No data type is on trial: medmost stage set TYPE double-entry (or shadow)"))
     for gate, trial in on_trial:
         verdict = localized(_("Ready: all criteria are met") if gate.open else _remaining_work(gate))
         since = at(trial.since)
@@ -142,9 +138,7 @@ def print_gates(gates: list[Gate], *, show_all: bool = False) -> None:
             Text.assemble((display_name(gate.kind), "bold"), f", {stage(gate.stage)}. ", (verdict, color)),
             end=" ",
         )
-        print_localized(
-            _("({compared} comparisons since {since})").format(compared=trial.compared, since=since)
-        )
+        out.print(_(t"({trial.compared} comparisons since {since})"))
         for condition in gate.conditions if show_all else _main_obstacles(gate):
             if not condition.is_required:
                 continue
@@ -161,7 +155,7 @@ def _with_forecast(condition: GateCondition) -> Message:
     if not condition.forecast_days:
         return Message.of(condition)
     days = math.ceil(condition.forecast_days)
-    return _("{criterion}; days left: {days}").format(criterion=Message.of(condition), days=days)
+    return _(t"{Message.of(condition)}; days left: {days}")
 
 
 def _main_obstacles(gate: Gate) -> list[GateCondition]:
@@ -191,24 +185,20 @@ def _remaining_work(gate: Gate) -> Message:
             others.append(REMAINING_WORK.get(condition.name, _("better comparison results")))
     needs = []
     if comparisons:
-        many = _("{count} more comparisons").format(count=comparisons)
+        many = _(t"{comparisons} more comparisons")
         needs.append(_("1 more comparison") if comparisons == 1 else many)
     if days:
-        needs.append(_("1 more day") if days == 1 else _("{count} more days").format(count=days))
+        needs.append(_("1 more day") if days == 1 else _(t"{days} more days"))
     *first, last = [*needs, *dict.fromkeys(others)]
-    listed = _("{first} and {last}").format(first=join(", ", first), last=last) if first else last
-    return _("Not ready: {needs}").format(needs=listed)
+    listed = _(t"{join(', ', first)} and {last}") if first else last
+    return _(t"Not ready: {listed}")
 
 
 def _print_documents(planned: PlannedCounts) -> None:
     """Print how many planned documents are complete, and which data the others are missing."""
     complete = planned.whole
     incomplete = planned.lacking
-    print_localized(
-        _("  Documents: {complete} ready, {incomplete} have missing data").format(
-            complete=complete, incomplete=incomplete
-        )
-    )
+    out.print(_(t"  Documents: {complete} ready, {incomplete} have missing data"))
     for row in planned.lacks:
         out.print(f"    {row.records}: {localized(Message.of(row))}")
 
@@ -218,16 +208,12 @@ def _print_forecast(gate: Gate) -> None:
     kind = gate.kind
     next_stage = gate.next
     if gate.open and next_stage:
-        print_localized(
-            _("  Next: medmost stage set {kind} {next_stage}").format(kind=kind, next_stage=str(next_stage))
-        )
+        out.print(_(t"  Next: medmost stage set {kind} {str(next_stage)}"))
     elif not gate.open and gate.forecast_days is not None:
         days = gate.forecast_days and math.ceil(gate.forecast_days)
-        print_localized(_("  At the current rate, days until the criteria are met: {days}").format(days=days))
+        out.print(_(t"  At the current rate, days until the criteria are met: {days}"))
     if gate.trial and gate.trial.settings_changed:
-        print_localized(
-            _("  The criteria settings have changed. They take effect when the next trial starts")
-        )
+        out.print(_("  The criteria settings have changed. They take effect when the next trial starts"))
 
 
 def print_stages(result: dict[str, KindState]) -> None:
@@ -239,7 +225,7 @@ def print_stages(result: dict[str, KindState]) -> None:
         blocker = row.brake or (translate("paused") if row.paused else "")
         proposed = stage(row.proposal.stage) if row.proposal else ""
         if row.proposal_cancels_trial:
-            proposed = localized(_("{stage} (cancels the trial)").format(stage=proposed))
+            proposed = localized(_(t"{proposed} (cancels the trial)"))
         if row.proposal_id:
             proposed += f", ID {row.proposal_id}"
         rows.add_row(

@@ -140,13 +140,11 @@ def plan_approval(
     """
     proposal = trials.proposals(tx).get(kind)
     if proposal is None:
-        raise Fatal("MM-STAGE-NONE", _("no stage change has been proposed for {kind}").format(kind=kind))
+        raise Fatal("MM-STAGE-NONE", _(t"no stage change has been proposed for {kind}"))
     if proposal.proposed_by == actor:
         raise Fatal(
             "MM-STAGE-SAME",
-            _("the same user ({actor}) proposed this stage; a different user must approve it").format(
-                actor=actor
-            ),
+            _(t"the same user ({actor}) proposed this stage; a different user must approve it"),
         )
     change = proposed_change(tx, proposal)
     if change.cancels:

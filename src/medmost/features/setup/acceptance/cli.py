@@ -65,9 +65,9 @@ def _show(result: Acceptance, files: list[str]) -> None:
         note = _(
             "Requirements that do not apply to these channels or this system, and were not tested: {count}"
         )
-        out.print(localized(note.format(count=len(result.not_applicable))))
+        out.print(note.format(count=len(result.not_applicable)))
     if result.absent_kinds:
         note = _("Not applicable, because the clinic's system does not have them: {kinds}")
-        out.print(localized(note.format(kinds=", ".join(result.absent_kinds))))
+        out.print(note.format(kinds=", ".join(result.absent_kinds)))
     for name in files:
         out.print(name)

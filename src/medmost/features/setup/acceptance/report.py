@@ -34,9 +34,7 @@ def write_protocol(protocol: Mapping[str, Any], facts: Mapping[str, str], folder
             (folder / name).write_bytes(raw)
     except OSError as error:
         message = reason(folder, error)
-        raise Fatal(
-            "MM-CLI-FILE", _("the test report could not be written: {reason}").format(reason=message)
-        ) from error
+        raise Fatal("MM-CLI-FILE", _(t"the test report could not be written: {message}")) from error
     return list(files)
 
 

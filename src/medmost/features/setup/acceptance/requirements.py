@@ -51,15 +51,9 @@ async def same_at_both(sandbox: Sandbox, kind: str, entered: Fields) -> list[Mes
     for side in BOTH:
         found = await sandbox.find_records(side, kind, entered)
         if len(found) != 1:
-            failures.append(
-                _("{kind}: expected one record in {system}, found {count}").format(
-                    kind=kind, count=len(found), system=side
-                )
-            )
+            failures.append(_(t"{kind}: expected one record in {side}, found {len(found)}"))
         failures += [
-            _("{kind}.{name}: the value in {system} differs from the entered value").format(
-                kind=kind, name=name, system=side
-            )
+            _(t"{kind}.{name}: the value in {side} differs from the entered value")
             for fields in list(found.values())[:1]
             for name in differing(entered, fields, names)
         ]
@@ -118,11 +112,7 @@ async def check_requests(sandbox: Sandbox) -> list[Message]:
             bad = [reading for __, reading in readings if reading.problems]
             if 2 * len(bad) > len(bodies):
                 numbers = f"{len(bad)}/{len(bodies)}"
-                failures.append(
-                    _("request: {numbers} records in {system} cannot be read").format(
-                        numbers=numbers, system=side
-                    )
-                )
+                failures.append(_(t"request: {numbers} records in {side} cannot be read"))
             for body, reading in readings:
                 again = (
                     mapping.read(side, mapping.write(side, reading.fields, body))
@@ -130,9 +120,7 @@ async def check_requests(sandbox: Sandbox) -> list[Message]:
                     else reading
                 )
                 failures += [
-                    _("request.{name}: the value changes when it is written to {system}").format(
-                        name=name, system=side
-                    )
+                    _(t"request.{name}: the value changes when it is written to {side}")
                     for name in differing(reading.fields, again.fields, synchronized_fields(mapping.kind))
                 ]
             break
@@ -146,9 +134,7 @@ async def check_listed(sandbox: Sandbox) -> list[Message]:
         for kind in dict.fromkeys(kind for kind, __ in system.created):
             listed = {record.ref async for record in system.changed(kind)}
             if not {ref for created_kind, ref in system.created if created_kind == kind} <= listed:
-                failures.append(
-                    _("{kind}: the list of changes in {system} is incomplete").format(kind=kind, system=side)
-                )
+                failures.append(_(t"{kind}: the list of changes in {side} is incomplete"))
     return failures
 
 
@@ -165,9 +151,7 @@ async def check_overwrite_is_reverted(sandbox: Sandbox) -> list[Message]:
 async def check_no_duplicates(sandbox: Sandbox) -> list[Message]:
     failures = []
     if writes := await sandbox.synchronize() + await sandbox.synchronize():
-        failures.append(
-            _("{writes} writes were sent although the records were in sync").format(writes=writes)
-        )
+        failures.append(_(t"{writes} writes were sent although the records were in sync"))
     for side, system in sandbox.systems.items():
         counts: dict[tuple[str, str], int] = {}
         for kind, ref in system.created:
@@ -181,9 +165,7 @@ async def check_no_duplicates(sandbox: Sandbox) -> list[Message]:
             if key is not None:
                 counts[kind, key] = counts.get((kind, key), 0) + 1
         failures += [
-            _("{kind}: {times} records in {system} have the same key").format(
-                kind=kind, times=times, system=side
-            )
+            _(t"{kind}: {times} records in {side} have the same key")
             for (kind, __), times in counts.items()
             if times > 1
         ]
@@ -198,7 +180,7 @@ async def check_same_key(sandbox: Sandbox) -> list[Message]:
         key = f"acpt-{sandbox.objects.tag}-{side}"
         refs = {await sandbox.create_as_user(side, "policy", fields, key) for __ in range(2)}
         if len(refs) != 1:
-            failures.append(_("{system}: a repeated request created a duplicate record").format(system=side))
+            failures.append(_(t"{side}: a repeated request created a duplicate record"))
     await sandbox.synchronize()
     return failures
 
@@ -217,8 +199,8 @@ def check_rejection(side: Side) -> CheckFunction:
         except Refused as rejection:
             if rejection.said and rejection.reason.strip():
                 return []
-            return [_("{system}: the rejection has no code or no message").format(system=side)]
-        return [_("{system}: an incomplete record was accepted").format(system=side)]
+            return [_(t"{side}: the rejection has no code or no message")]
+        return [_(t"{side}: an incomplete record was accepted")]
 
     return check
 
@@ -288,10 +270,7 @@ async def check_delete(sandbox: Sandbox) -> list[Message]:
 async def run_requirement(requirement: Requirement, sandbox: Sandbox) -> list[Message]:
     """Test one requirement and return its failures, including errors raised by a system or a test step."""
     if sandbox.unreachable_systems:
-        return [
-            _("not tested: {system} is not responding").format(system=side)
-            for side in sandbox.unreachable_systems
-        ]
+        return [_(t"not tested: {side} is not responding") for side in sandbox.unreachable_systems]
     started = time.monotonic()
     if sandbox.wasted_seconds > MAX_WAIT_SECONDS or started - sandbox.started_at > MAX_RUN_SECONDS:
         return [_("not tested: the systems respond too slowly")]

@@ -91,7 +91,7 @@ async def accept(
         finally:
             remaining = await sandbox.clear()
     if not read_only:
-        failures = [_("not removed: {item}").format(item=item) for item in remaining]
+        failures = [_(t"not removed: {item}") for item in remaining]
         texts = (_("Test records are removed"), _("remove all entered records"), _("no test records remain"))
         if cleanup_reason:
             protocol.not_applicable.append(_inapplicable(CLEAN, texts, cleanup_reason))

@@ -30,9 +30,9 @@ async def accept_systems(app: App, request: AcceptSystems, progress: Progress) -
             raise Fatal(
                 "MM-ACPT-RUNNING",
                 _(
-                    "medmost is running and would synchronize the test records ({kinds}): run medmost pause "
-                    "first"
-                ).format(kinds=kinds),
+                    t"medmost is running and would synchronize the test records ({kinds}): run medmost pause "
+                    t"first"
+                ),
             )
     clinic = systems_of(app.config)[Side.EMIAS]
     # A FHIR record is assembled from several resources, so writing it is not what the clinic's staff do.

@@ -25,7 +25,7 @@ async def check_broker(config: Config) -> list[CheckFinding]:
         return [general_finding("MM-CHECK-BROKER", Message.of(error), severity, advice)]
     finally:
         await queue.close()
-    return [general_finding("MM-CHECK-BROKER", _("{title} responds").format(title=queue.name))]
+    return [general_finding("MM-CHECK-BROKER", _(t"{queue.name} responds"))]
 
 
 def check_client_certificates(config: Config) -> list[CheckFinding]:

@@ -13,7 +13,7 @@ from medmost.features.setup.checks.schemas import CheckedSystems, CheckFinding, 
 from medmost.terminal.config import load_command_config
 from medmost.terminal.execute import finish, perform
 from medmost.terminal.options import Config, Json
-from medmost.terminal.output import lang, localized, out, print_localized, print_wrapped
+from medmost.terminal.output import lang, localized, out, print_wrapped
 from medmost.terminal.responses import typed
 from medmost.translation import Message
 from medmost.translation import gettext as _
@@ -96,6 +96,6 @@ def print_findings(result: CheckedSystems, report: Path | None = None, *, show_a
         ),
     )
     if hidden := len(result.findings) - len(findings):
-        print_localized(_("Notes about unused fields: {count} (medmost check --all)").format(count=hidden))
+        out.print(_(t"Notes about unused fields: {hidden} (medmost check --all)"))
     if report:
-        print_localized(_("Report: {report}").format(report=report))
+        out.print(_(t"Report: {report}"))

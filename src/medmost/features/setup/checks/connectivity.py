@@ -163,9 +163,7 @@ def _check_reachable(findings: FindingsBuilder, health: Health) -> bool:
 
 async def _check_deletes(findings: FindingsBuilder, system: MayHideDeletes, mapping: KindMapping) -> None:
     kind = mapping.kind
-    message = _("{kind}: polling cannot detect deleted records").format(
-        kind=Message(kind.title_ru, kind.name)
-    )
+    message = _(t"{Message(kind.title_ru, kind.name)}: polling cannot detect deleted records")
     try:
         if not await system.detects_deletes(kind.name):
             findings.add("DELETES", "warning", message, kind=kind.name)
@@ -175,11 +173,11 @@ async def _check_deletes(findings: FindingsBuilder, system: MayHideDeletes, mapp
 
 async def _check_scope(findings: FindingsBuilder, system: FhirSystem, type_: str) -> None:
     code = "ORDERS" if type_ == ORDER else "ENCOUNTERS"
-    message = _("{type} cannot be read, so the records that refer to one wait").format(type=type_)
+    message = _(t"{type_} cannot be read, so the records that refer to one wait")
     advice = _(
-        "grant medmost the scope system/{type}.rs; if the clinic never restricts this type, "
-        "add “fhir: {{unavailable: [{type}]}}” to the system file instead"
-    ).format(type=type_)
+        t"grant medmost the scope system/{type_}.rs; if the clinic never restricts this type, add “fhir: "
+        t"{{unavailable: [{type_}]}}” to the system file instead"
+    )
     try:
         if await system.refuses(type_):
             findings.add(code, "warning", message, advice=advice)
@@ -193,7 +191,7 @@ async def _check_standalone(findings: FindingsBuilder, system: FhirSystem) -> No
         if count := await system.count_unsent_observations():
             findings.add("STANDALONE", "warning", message.format(count=count), kind="result")
     except MedmostError as error:
-        message = _("the Observations without a report cannot be counted ({code})").format(code=error.code)
+        message = _(t"the Observations without a report cannot be counted ({error.code})")
         findings.add("STANDALONE", "warning", message, kind="result")
 
 
@@ -210,16 +208,11 @@ def _check_signer(findings: FindingsBuilder, health: Health, environment: str) -
     if health.signer is None:
         return
     if health.warning is None:
-        findings.add("SIGNER", "ok", _("requests are signed with {signer}").format(signer=health.signer))
+        findings.add("SIGNER", "ok", _(t"requests are signed with {health.signer}"))
         return
     severity: Severity = "warning" if environment == "stand" else "problem"
     en = health.warning_en or health.warning
-    findings.add(
-        "SIGNER",
-        severity,
-        _("Not a GOST signature: {reason}").format(reason=Message(health.warning, en)),
-        red=True,
-    )
+    findings.add("SIGNER", severity, _(t"Not a GOST signature: {Message(health.warning, en)}"), red=True)
 
 
 def _check_certificate(findings: FindingsBuilder, health: Health) -> None:
@@ -230,7 +223,7 @@ def _check_certificate(findings: FindingsBuilder, health: Health) -> None:
         findings.add("CERTIFICATE", "problem", _("the signing certificate has expired"))
         return
     severity: Severity = "warning" if days < CERTIFICATE_WARNING_DAYS else "ok"
-    findings.add("CERTIFICATE", severity, _("certificate: {days} days left").format(days=days))
+    findings.add("CERTIFICATE", severity, _(t"certificate: {days} days left"))
 
 
 def _check_token(findings: FindingsBuilder, health: Health) -> None:
@@ -238,7 +231,7 @@ def _check_token(findings: FindingsBuilder, health: Health) -> None:
     if seconds is None:
         findings.add("TOKEN", "warning", _("no token was obtained"))
         return
-    findings.add("TOKEN", "ok", _("the token is accepted, {seconds} s left").format(seconds=seconds))
+    findings.add("TOKEN", "ok", _(t"the token is accepted, {seconds} s left"))
 
 
 def _check_gateway_clock(findings: FindingsBuilder, lag_seconds: float) -> None:
@@ -257,7 +250,7 @@ def _check_clock(findings: FindingsBuilder, health: Health) -> None:
     severity: Severity = "ok"
     if abs(skew) > SKEW_WARNING_SECONDS:
         severity = "problem" if abs(skew) > SKEW_PROBLEM_SECONDS else "warning"
-    findings.add("CLOCK", severity, _("the system's clock is off by {skew:+.1f} s").format(skew=skew))
+    findings.add("CLOCK", severity, _(t"the system's clock is off by {skew:+.1f} s"))
 
 
 # ---------------------------------------------------------------- samples
@@ -273,10 +266,7 @@ async def _check_sample(findings: FindingsBuilder, system: System, mapping: Kind
         )
     except MedmostError as error:
         findings.add_error(
-            "LIST",
-            error,
-            _("{kind}: listing failed").format(kind=Message(kind.title_ru, kind.name)),
-            kind=kind.name,
+            "LIST", error, _(t"{Message(kind.title_ru, kind.name)}: listing failed"), kind=kind.name
         )
         return 0
     records = [
@@ -293,9 +283,7 @@ async def _check_sample(findings: FindingsBuilder, system: System, mapping: Kind
             {(item.field, "zone" if item.allowed == SUPPORTED_ZONES else item.reason) for item in problems}
         )
     severity: Severity = "ok"
-    message = _("{kind}: {count} records in the sample, all valid").format(
-        kind=Message(kind.title_ru, kind.name), count=len(records)
-    )
+    message = _(t"{Message(kind.title_ru, kind.name)}: {len(records)} records in the sample, all valid")
     if invalid:
         severity = _sample_severity(kind, invalid / len(records))
         message = _("{kind_name}: {invalid} of {count} records are invalid ({kind_kind})").format(
@@ -355,9 +343,9 @@ def _check_coverage(
         findings.add("COVERAGE", severity, warning, kind=kind.name, fields=counts, minor=is_minor)
     if findings.side is Side.EMIAS and (label := absent.get("access_label")):
         message = _(
-            "{kind}: no record in a sample of {count} has access_label ({path}), "
-            "so nothing is withheld by label"
-        ).format(kind=title, count=len(records), path=label.at)
+            t"{title}: no record in a sample of {len(records)} has access_label ({label.at}), so nothing is "
+            t"withheld by label"
+        )
         findings.add("LABELS", "warning" if label.field in doubtful else "ok", message, kind=kind.name)
 
 
@@ -393,9 +381,7 @@ async def _check_rate_limit(findings: FindingsBuilder, system: System, max_page_
         findings.add(
             "LIMITS",
             "warning",
-            _("out of {concurrent_probes} concurrent calls, {held_back} were rate limited").format(
-                concurrent_probes=CONCURRENT_PROBES, held_back=measurement.held_back
-            ),
+            _(t"out of {CONCURRENT_PROBES} concurrent calls, {measurement.held_back} were rate limited"),
         )
         return
     total_ms = round(measurement.seconds * 1000)
@@ -404,13 +390,8 @@ async def _check_rate_limit(findings: FindingsBuilder, system: System, max_page_
         "LIMITS",
         "ok",
         _(
-            "{concurrent_probes} concurrent calls took {total_ms} ms, the slowest {slowest_ms} ms; "
-            "pages of up to {max_page_size} records"
-        ).format(
-            concurrent_probes=CONCURRENT_PROBES,
-            total_ms=total_ms,
-            slowest_ms=slowest_ms,
-            max_page_size=max_page_size,
+            t"{CONCURRENT_PROBES} concurrent calls took {total_ms} ms, the slowest {slowest_ms} ms; pages of "
+            t"up to {max_page_size} records"
         ),
     )
 

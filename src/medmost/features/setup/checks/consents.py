@@ -81,7 +81,7 @@ def _check_template(tx: Transaction, terms: Terms) -> Iterator[CheckFinding]:
     except Fatal as error:
         yield _finding(
             error.code,
-            _("citizens cannot link a policy: {error}").format(error=error),
+            _(t"citizens cannot link a policy: {error}"),
             _("correct templates/consent.yaml"),
             "problem",
         )
@@ -89,9 +89,7 @@ def _check_template(tx: Transaction, terms: Terms) -> Iterator[CheckFinding]:
     if is_version_reused(tx, template):
         yield _finding(
             "MM-LINK-VERSION",
-            _("the text of the consent has changed, but its version is still {version}").format(
-                version=template.version
-            ),
+            _(t"the text of the consent has changed, but its version is still {template.version}"),
             _("change version in templates/consent.yaml"),
         )
 
@@ -103,12 +101,12 @@ def _check_recipients(tx: Transaction, terms: Terms) -> Iterator[CheckFinding]:
     missing = {SERVICES[name]: count for name, count in gaps.by_recipient.items()} | gaps.by_kind
     counts = ", ".join(f"{name}: {count}" for name, count in missing.items())
     message = _(
-        "consents that do not cover every recipient and data type: {total} ({counts}); online: {online}, "
-        "on paper: {paper}"
-    ).format(total=gaps.total, counts=counts, online=gaps.online, paper=gaps.paper)
+        t"consents that do not cover every recipient and data type: {gaps.total} ({counts}); online: "
+        t"{gaps.online}, on paper: {gaps.paper}"
+    )
     if gaps.by_kind:
-        message = _("{message}. Under these consents, new records of these types wait: {kinds}").format(
-            message=message, kinds=", ".join(gaps.by_kind)
+        message = _(
+            t"{message}. Under these consents, new records of these types wait: {', '.join(gaps.by_kind)}"
         )
     yield _finding(
         UNNAMED_RECIPIENT,
@@ -129,7 +127,7 @@ def _check_legal_bases(terms: Terms) -> Iterator[CheckFinding]:
         yield _finding(
             "MM-LINK-BASIS",
             _("the consent states no legal basis for the processing that continues after a withdrawal"),
-            _("state the basis in {names}").format(names=names),
+            _(t"state the basis in {names}"),
         )
 
 

@@ -38,7 +38,7 @@ async def check_quick_reads(findings: FindingsBuilder, app: App) -> None:
         if reason is None:
             _add_cost(findings, app, names, sum(requests_per_read(file, kind) for kind in kinds))
         else:
-            message = _("{kinds}: no quick reads, because {reason}").format(kinds=names, reason=reason)
+            message = _(t"{names}: no quick reads, because {reason}")
             findings.add("QUICK", "ok" if None in by_obstacle else "warning", message)
 
 
@@ -59,10 +59,10 @@ def _add_cost(findings: FindingsBuilder, app: App, names: Message, requests_per_
     requests = math.ceil(requests_per_round * 60 / seconds)
     budget = math.ceil(OWN_SHARE * app.live_settings.config.systems.emias.per_minute)
     message = _(
-        "{kinds}: quick reads every {seconds:g} s take about {requests} requests per minute while nothing "
-        "changes"
-    ).format(kinds=names, seconds=seconds, requests=requests)
+        t"{names}: quick reads every {seconds:g} s take about {requests} requests per minute while nothing "
+        t"changes"
+    )
     if requests > budget:
-        rarer = _("`per_minute` leaves them {budget}, so they are less frequent").format(budget=budget)
+        rarer = _(t"`per_minute` leaves them {budget}, so they are less frequent")
         message = join("; ", [message, rarer])
     findings.add("QUICK", "warning" if requests > budget else "ok", message, fields={"requests": requests})

@@ -40,9 +40,7 @@ def check_report_target(path: Path) -> Path:
         Fatal: MM-CLI-FILE if the extension is not supported.
     """
     if path.suffix.lower() not in SUFFIXES:
-        raise Fatal(
-            "MM-CLI-FILE", _("{path}: the report's name must end in .html or .json").format(path=path.name)
-        )
+        raise Fatal("MM-CLI-FILE", _(t"{path.name}: the report's name must end in .html or .json"))
     return path
 
 
@@ -74,6 +72,4 @@ def write_check_report(result: Mapping[str, Any], facts: Mapping[str, str], path
             path.write_text(text, encoding="utf-8")
     except OSError as error:
         message = reason(path, error)
-        raise Fatal(
-            "MM-CLI-FILE", _("the report could not be written: {reason}").format(reason=message)
-        ) from error
+        raise Fatal("MM-CLI-FILE", _(t"the report could not be written: {message}")) from error

@@ -44,19 +44,15 @@ async def _check_sample(app: App, kind: str) -> CheckFinding:
     try:
         result = await check_latest(app, [kind], SAMPLE_SIZE)
     except MedmostError as error:
-        message = _("{kind}: the documents cannot be checked ({code})").format(kind=title, code=error.code)
+        message = _(t"{title}: the documents cannot be checked ({error.code})")
         return general_finding(DOCUMENTS, message, "warning", advice)
     total = result.whole + result.lacking + result.violating
-    parts = [
-        _("documents that can be signed: {count} of the latest {total}").format(
-            count=result.whole, total=total
-        )
-    ]
+    parts = [_(t"documents that can be signed: {result.whole} of the latest {total}")]
     if not total:
         parts = [_("no linked patient's final record has been read yet, so the documents are not checked")]
         advice = _("link a patient who has a recent final record, and repeat the check")
     if result.lacking:
-        parts.append(_("missing data: {count}").format(count=result.lacking))
+        parts.append(_(t"missing data: {result.lacking}"))
     viewer = VIEWER.get()
     if viewer is None or viewer_may(Right.RECORDS):  # a reason can quote a record
         parts += (
@@ -64,7 +60,7 @@ async def _check_sample(app: App, kind: str) -> CheckFinding:
             for lack in result.lacks[:MAX_REASONS]
         )
     if result.violating:
-        parts.append(_("violations of the ministry's rules: {count}").format(count=result.violating))
+        parts.append(_(t"violations of the ministry's rules: {result.violating}"))
     parts += map(Message.from_dict, result.package_errors)
     message = verbatim("{kind}: {reason}").format(kind=title, reason=join("; ", parts))
     if 0 < result.whole == total and not result.package_errors:
@@ -94,7 +90,7 @@ def _check_doctors(tx: Transaction, app: App) -> CheckFinding:
         )
     }
     count = len(waiting | (_future_signers(tx, app) - with_account))
-    message = _("doctors who have documents to sign but no account: {count}").format(count=count)
+    message = _(t"doctors who have documents to sign but no account: {count}")
     if not count:
         return general_finding(DOCTORS, message)
     advice = _(

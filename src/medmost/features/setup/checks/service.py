@@ -197,9 +197,7 @@ def _mapping_findings(tx: Transaction, app: App) -> list[CheckFinding]:
             severity="warning",
             system="",
             kind=kind,
-            message=_("a mapping has changed and is awaiting approval: {kind_name}").format(
-                kind_name=kind_label(kind)
-            ),
+            message=_(t"a mapping has changed and is awaiting approval: {kind_label(kind)}"),
             todo=_("medmost mapping diff, then medmost mapping apply"),
         )
         for kind in mapping_versions.in_state(tx, "waiting")

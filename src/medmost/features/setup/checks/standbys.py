@@ -37,15 +37,15 @@ def finding(replication: Replication) -> CheckFinding:
         )
     todo = _("set synchronous_standby_names on the primary, and fail over only to that standby")
     if not replication.observable:
-        todo = _("{todo}; until then, grant pg_read_all_stats to the database user").format(todo=todo)
+        todo = _(t"{todo}; until then, grant pg_read_all_stats to the database user")
     return CheckFinding.create(
         code=CODE,
         severity="warning",
         system="",
         kind="",
         message=_(
-            "PostgreSQL: no synchronous standby ({standbys} asynchronous connected), so the database can "
-            "lose a consent withdrawal or an erasure in a failover"
-        ).format(standbys=replication.standbys),
+            t"PostgreSQL: no synchronous standby ({replication.standbys} asynchronous connected), so the "
+            t"database can lose a consent withdrawal or an erasure in a failover"
+        ),
         todo=todo,
     )

@@ -57,7 +57,7 @@ async def check_unnoticed(findings: FindingsBuilder, app: App) -> None:
         for age in groups:
             fitting_days = partial(_fitting_days, app=app, ages=ages, latency=latency, age=age, needed=needed)
             if days := await app.database.read(fitting_days):
-                problems.append(_("`audit.recent_days = {days}` would fit").format(days=days))
+                problems.append(_(t"`audit.recent_days = {days}` would fit"))
         if not reports_deletes(definition) and not definition.python:
             without_deletes.append(kind_label(kind))
         text = join("; ", [message, _promise(app, groups, definition), *problems])
@@ -82,9 +82,9 @@ def _unseen(rule: KindRule, system: SystemFile) -> Iterator[Message]:
         rows = [field.emias.at for field in rule.fields if field.rows and field.emias is not None]
         is_polled = system.lists_per_patient or not system.lists_changes or system.python
         if rows and not is_polled and any(dependency.parent for dependency in system.depends):
-            yield _("deleted rows of {names}").format(names=", ".join(rows))
+            yield _(t"deleted rows of {', '.join(rows)}")
         elif rows and not is_polled:
-            yield _("changes to the rows of {names}").format(names=", ".join(rows))
+            yield _(t"changes to the rows of {', '.join(rows)}")
         if system.infers_deletes and not system.lists_per_patient:
             yield _("deletions")
     polled = {dependency.on for dependency in system.depends if dependency.at}
@@ -94,7 +94,7 @@ def _unseen(rule: KindRule, system: SystemFile) -> Iterator[Message]:
         if name != "patient" and polled.isdisjoint((name, config.of))
     ]
     if names := names or list(system.references):
-        yield _("changes to referenced records ({names})").format(names=", ".join(names))
+        yield _(t"changes to referenced records ({', '.join(names)})")
     if system.fhir:
         yield _("labels added without a new version")
     if system.lists_per_patient:
@@ -116,14 +116,14 @@ def _promise(app: App, groups: list[Age], system: SystemFile) -> Message:
     if groups[0].kind in CLOSABLE_KINDS:
         within = _WITHIN | {"recent": _("{time} for a closure or a reopening")}
     times = [within[age.group].format(time=_duration(age.limit_seconds or 0.0), days=days) for age in groups]
-    return _("they are noticed within {times}").format(times=join(", ", times))
+    return _(t"they are noticed within {join(', ', times)}")
 
 
 def _problems(groups: list[Age], needed: Mapping[tuple[str, str], float]) -> Iterator[Message]:
     for age in groups:
         seconds = max(age.pass_seconds, needed.get((age.kind, age.group), 0.0))
         if age.overdue:
-            yield _("the oldest record was last verified {time} ago").format(time=_duration(age.seconds))
+            yield _(t"the oldest record was last verified {_duration(age.seconds)} ago")
         elif age.limit_seconds is not None and seconds > time_for_reading(age.limit_seconds):
             yield _(
                 "a pass takes about {time}, but only {available} of that time is available for it"

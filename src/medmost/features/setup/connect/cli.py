@@ -13,7 +13,7 @@ from medmost.features.setup.connect.schemas import TrySystem
 from medmost.terminal.config import config_folder
 from medmost.terminal.execute import finish, run_and_print
 from medmost.terminal.options import Config, Json
-from medmost.terminal.output import lang, localized, out, print_localized
+from medmost.terminal.output import lang, localized, out
 from medmost.translation import Message
 from medmost.translation import gettext as _
 
@@ -92,13 +92,13 @@ def _print_draft(result: dict[str, Any]) -> None:
 
     out.print("\n".join(result["files"]))
     if kinds := ", ".join(result["missing_kinds"]):
-        print_localized(_("No list was found for these data types: {kinds}").format(kinds=kinds))
-        print_localized(missing_list_advice(result["missing_kinds"], result["unused_paths"]))
+        out.print(_(t"No list was found for these data types: {kinds}"))
+        out.print(missing_list_advice(result["missing_kinds"], result["unused_paths"]))
     if count := result["skipped_references"]:
         message = _(
             "External or broken references were not followed: {count}. Bundle the specification into one file"
         )
-        print_localized(message.format(count=count), style="yellow")
+        out.print(message.format(count=count), style="yellow")
     _print_guesses(result)
 
 
@@ -164,7 +164,7 @@ def try_(
 
 def _print_validation(result: dict[str, Any]) -> None:
     title = localized(Message.from_dict(result["title"]))
-    print_localized(_("{title}: the file is valid").format(title=title))
+    out.print(_(t"{title}: the file is valid"))
     for limit in result["limits"]:
         out.print(f"– {localized(Message.from_dict(limit))}")
     _print_guesses(result)
@@ -174,4 +174,4 @@ def _print_guesses(result: dict[str, Any]) -> None:
     from medmost.config.guesses import unconfirmed_error
 
     if result["guesses"]:
-        print_localized(Message.of(unconfirmed_error(result["guesses"])), style="yellow")
+        out.print(Message.of(unconfirmed_error(result["guesses"])), style="yellow")

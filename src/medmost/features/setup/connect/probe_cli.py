@@ -5,7 +5,7 @@ from rich.text import Text
 from medmost.features.rollout.mappings.schemas import Coverage
 from medmost.features.setup.connect.schemas import Step, SystemProbeResult, TracedRequest
 from medmost.terminal.formatting import display_name, table
-from medmost.terminal.output import localized, out, print_localized
+from medmost.terminal.output import localized, out
 from medmost.translation import Message
 from medmost.translation import gettext as _
 
@@ -18,7 +18,7 @@ def print_probe(result: SystemProbeResult) -> None:
             _print_coverage(result.coverage[kind])
         out.print()
     if unfinished := [step for step in result.steps if step.broken or step.lines]:
-        print_localized(_("To correct. Each line replaces the one with the same name:"), style="bold")
+        out.print(_("To correct. Each line replaces the one with the same name:"), style="bold")
     for step in unfinished:
         why = localized(Message(step.why_ru, step.why))
         out.print(f"{'✗' if step.broken else '–'} {step.kind}: {localized(Message.of(step))}: {why}")
@@ -58,7 +58,7 @@ def _print_bodies(request: TracedRequest) -> None:
 
 
 def _print_coverage(coverage: Coverage) -> None:
-    print_localized(_("Field coverage, records in the sample: {count}").format(count=coverage.records))
+    out.print(_(t"Field coverage, records in the sample: {coverage.records}"))
     if not coverage.records:
         return
     rows = table(*map(localized, (_("field"), _("path"), _("present"), _("valid"), _("likely match"))))
@@ -68,4 +68,4 @@ def _print_coverage(coverage: Coverage) -> None:
         rows.add_row(field.field, field.at, *counts, field.suggestion or "", style=style)
     out.print(rows)
     if members := ", ".join(f"{path} ({count})" for path, count in coverage.unmapped.items()):
-        print_localized(_("Unmapped members: {members}").format(members=members))
+        out.print(_(t"Unmapped members: {members}"))

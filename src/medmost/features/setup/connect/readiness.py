@@ -163,7 +163,7 @@ class Readiness:
             return any(item.get(row or name) for item in rows)
 
         missing = [field for field in needed if not is_present(field)]
-        reasons = [_("no record has {names}").format(names=", ".join(missing))] if missing else []
+        reasons = [_(t"no record has {', '.join(missing)}")] if missing else []
         constants = {name: value for name, value in _CONSTANTS.items() if name in missing}
         paths = {field: f"{ADDED}.{field}" if field in constants else UNKNOWN for field in missing}
         lines = [_field_line(field, {SIDE.value: {"at": path}}) for field, path in paths.items()]
@@ -199,7 +199,7 @@ class Readiness:
         slot = named("(time)?slot(id|uu?id|guid)", [path for path in members if members[path]])
         if slot is None or slot in self._booked_members():
             return self._step(title, [], [])
-        reason = _("visits have {member}, but a booking would not send it").format(member=slot)
+        reason = _(t"visits have {slot}, but a booking would not send it")
         shows = {"start": UNKNOWN, "schedule": UNKNOWN}
         lines = self._system_lines({"ids": {"slot": {"id": slot, "of": "slots", "shows": shows}}})
         lines = [*([] if "slot" in file.ids else lines), self._overlay]

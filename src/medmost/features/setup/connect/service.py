@@ -73,8 +73,9 @@ async def try_system(app: App, request: TrySystem) -> SystemProbeResult:
 
 def _not_counted(step: Step) -> Step:
     """Exempt the failure of a kind that is not synchronized, because scripts expect a test of policies."""
-    why = _("{reason} (not counted without --kind, because this data type is not synchronized yet)").format(
-        reason=Message(step.why_ru, step.why)
+    why = _(
+        t"{Message(step.why_ru, step.why)} (not counted without --kind, because this data type is not "
+        t"synchronized yet)"
     )
     return replace(step, promised=False, explained=True, why=why.en, why_ru=why.ru)
 
@@ -172,7 +173,5 @@ async def _may_write(app: App, kind: str, *, consent: bool) -> None:
     ):
         raise Fatal(
             "MM-SYSTEM-TRY",
-            _(
-                "medmost is running and would synchronize the test record: run medmost pause {kind} first"
-            ).format(kind=kind),
+            _(t"medmost is running and would synchronize the test record: run medmost pause {kind} first"),
         )

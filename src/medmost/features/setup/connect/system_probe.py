@@ -135,9 +135,7 @@ class SystemProbe:
         names = [
             name for name in fields if fields[name] != other.get(name) and read.version == listed.version
         ]
-        return not names, _("the list and `read` return different values: {names}").format(
-            names=", ".join(names)
-        )
+        return not names, _(t"the list and `read` return different values: {', '.join(names)}")
 
     def check_required(self, coverage: Coverage) -> None:
         """Report the required fields that no record has, because every record would be held."""
@@ -148,7 +146,7 @@ class SystemProbe:
             for item in coverage.fields
             if item.field in required and item.total and not item.present
         ]:
-            why = _("no record has {names}").format(names=", ".join(names))
+            why = _(t"no record has {', '.join(names)}")
             self._note(_("the records have their required fields"), False, why)
 
     async def _embedded_lists(self) -> None:
@@ -156,7 +154,7 @@ class SystemProbe:
         router = self._system if isinstance(self._system, KindRouter) else None
         embedding = router.embedding.get(self._kind) if router else None
         for config, collection, client in embedding.embedded if embedding else ():
-            message = _("changes to {collection} can be read").format(collection=collection)
+            message = _(t"changes to {collection} can be read")
             try:
                 await anext(client.raw_changes(collection, client.position_at(self._start)))
                 rows = (await anext(client.raw_changes(collection, None))).observations
@@ -165,7 +163,7 @@ class SystemProbe:
                 continue
             path = config.parent
             is_linked = path is None or not rows or any(client.ref_at(path, row.doc) for row in rows)
-            self._note(message, is_linked, _("no record has {names}").format(names=path))
+            self._note(message, is_linked, _(t"no record has {path}"))
 
     def _why_read_failed(self, error: MedmostError | None) -> Message:
         """Describe an error. The system's own message is omitted if it may name a real patient."""
@@ -175,7 +173,7 @@ class SystemProbe:
         if error.code == "MM-SYS-DENIED":
             reason = verbatim("{code}: {reason}").format(code=error.code, reason=_("access is denied"))
         if is_rejection(error) or error.explanation:
-            return _("{reason}; add --values to see the system's message").format(reason=reason)
+            return _(t"{reason}; add --values to see the system's message")
         return reason
 
     def _why_list_failed(self, error: MedmostError) -> Message:
@@ -398,7 +396,7 @@ class SystemProbe:
         except MedmostError as error:
             self._note(message, False, self._why_list_failed(error))
             return
-        self._note(message, listed or ref is None, _("{pages} pages").format(pages=pages), promised=promised)
+        self._note(message, listed or ref is None, _(t"{pages} pages"), promised=promised)
 
     async def _pages_follow(self) -> None:
         """Check that the first small pages of the full list each contain new records.
@@ -424,7 +422,7 @@ class SystemProbe:
                 idle += bool(records) and records <= seen
                 reached = reached or (bool(seen) and not records <= seen and not self._per_patient)
                 if idle > 1 and not self._per_patient:
-                    why = _("page {pages} contains only records from earlier pages").format(pages=pages)
+                    why = _(t"page {pages} contains only records from earlier pages")
                     self._note(message, False, why)
                     return
                 seen |= records
@@ -447,12 +445,10 @@ class SystemProbe:
             return
         is_complete = len(seen) >= (total or 0)
         if is_complete and not reached:
-            why = _("not tested, because the list had only one page (records: {count})").format(
-                count=len(seen)
-            )
+            why = _(t"not tested, because the list had only one page (records: {len(seen)})")
             self._note(message, False, why, promised=False, explained=True)
             return
-        why = _("only {count} of {total} records were read").format(count=len(seen), total=total)
+        why = _(t"only {len(seen)} of {total} records were read")
         self._note(message, is_complete, why)
 
     async def _is_listed_again(self, record: Observation) -> bool:
@@ -553,9 +549,9 @@ def _why(result: Any) -> Message:
         message = verbatim("{message}: {reason}").format(message=message, reason=result.reason)
     if isinstance(result, Refused) and result.means == "unknown_parent":
         message = _(
-            "{reason}; the test record references records that do not exist. "
-            "Try --kind policy, which has no references"
-        ).format(reason=message)
+            t"{message}; the test record references records that do not exist. Try --kind policy, which has "
+            t"no references"
+        )
     return message
 
 

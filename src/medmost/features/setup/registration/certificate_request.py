@@ -135,4 +135,4 @@ def _openssl(command: str, *arguments: str, files: tuple[int, ...] = ()) -> str 
 
 
 def _key_error(message: Message) -> Fatal:
-    return Fatal("MM-ACC-KEY", _("Electronic signature: {reason}").format(reason=message))
+    return Fatal("MM-ACC-KEY", _(t"Electronic signature: {message}"))

@@ -11,7 +11,7 @@ from medmost.domain.errors import Fatal, MedmostError
 from medmost.i18n.system_titles import apply_system_titles
 from medmost.terminal.config import config_folder
 from medmost.terminal.options import Config, Json
-from medmost.terminal.output import as_json, err, localized, print_error, print_localized, print_wrapped
+from medmost.terminal.output import as_json, err, localized, out, print_error, print_wrapped
 from medmost.translation import Message
 from medmost.translation import gettext as _
 
@@ -71,7 +71,7 @@ def _collect_values(answers: Path | None, assignments: list[str]) -> dict[str, s
     for assignment in assignments:
         key, separator, value = assignment.partition("=")
         if not separator:
-            raise Fatal("MM-ACC-ANSWER", _("--set {key}: expected KEY=VALUE").format(key=key))
+            raise Fatal("MM-ACC-ANSWER", _(t"--set {key}: expected KEY=VALUE"))
         values[key] = validate_answer(key, value, os.environ, Path.cwd())
     return values
 
@@ -87,7 +87,7 @@ def _prompt_for_missing(installation: Installation, status: RegistrationStatus) 
         keys = (key for step in status.steps if not step.done for key in step.questions)
         return next((key for key in keys if key not in asked and not is_answered(installation, key)), None)
 
-    err.print(localized(_("Press Enter to skip a value and set it later.")))
+    err.print(_("Press Enter to skip a value and set it later."))
     asked: set[str] = set()
     while key := next_key():
         asked.add(key)
@@ -134,12 +134,12 @@ def _print_status(installation: Installation, status: RegistrationStatus, json: 
                 if key not in step.todo_en and not is_answered(installation, key)
             ]
             if keys:
-                print_wrapped("    ", localized(_("keys for --set: {keys}").format(keys=", ".join(keys))))
+                print_wrapped("    ", localized(_(t"keys for --set: {', '.join(keys)}")))
     for message in status.warnings:
-        print_localized(message, style="bold red")
+        out.print(message, style="bold red")
     if status.ready:
         ready = _("Both systems are configured")
         message = _("{ready}. Next: medmost check")
         if "remd" in installation.channels().values():
             message = _("{ready}. Next: medmost dictionaries load, then medmost check")
-        print_localized(message.format(ready=ready))
+        out.print(message.format(ready=ready))

@@ -39,9 +39,7 @@ class Installation:
             if not (folder / name).is_file():
                 raise Fatal(
                     "MM-CFG-FILE",
-                    _(
-                        "{directory} has no {name}; run `medmost init` to create a configuration directory"
-                    ).format(directory=folder, name=name),
+                    _(t"{folder} has no {name}; run `medmost init` to create a configuration directory"),
                 )
 
     def value(self, file: str, section: str, key: str) -> str:
@@ -78,9 +76,7 @@ class Installation:
         try:
             return parse_toml(read_limited_text(path)) if path.exists() else {}
         except (OSError, UnicodeDecodeError, tomllib.TOMLDecodeError) as error:
-            raise Fatal(
-                "MM-CFG-SYNTAX", _("{file} is not valid TOML ({error})").format(file=file, error=error)
-            ) from None
+            raise Fatal("MM-CFG-SYNTAX", _(t"{file} is not valid TOML ({error})")) from None
 
     def put(self, file: str, section: str, key: str, value: object) -> None:
         """Update a setting, or remove it if `value` is None. An unchanged file is not written."""
@@ -108,7 +104,7 @@ class Installation:
         text = path.read_text(encoding="utf-8-sig") if path.exists() else f"extends: {name}\n"
         root = yaml.compose(text, yaml.SafeLoader)
         if root.flow_style:
-            message = _("{file} is written as JSON: set {key} in it by hand").format(file=path.name, key=key)
+            message = _(t"{path.name} is written as JSON: set {key} in it by hand")
             raise Fatal("MM-CFG-FILE", message)
         lines = text.splitlines()
         entry = f"{key}: {json.dumps(value, ensure_ascii=False)}"

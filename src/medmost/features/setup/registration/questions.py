@@ -129,7 +129,7 @@ def _one_of(*choices: str) -> Callable[[str], str]:
         if value not in choices:
             first = ", ".join(choices[:-1])
             last = choices[-1]
-            raise ValueError(_("{first} or {last}").format(first=first, last=last))
+            raise ValueError(_(t"{first} or {last}"))
         return value
 
     return check
@@ -392,9 +392,7 @@ def validate_answer(key: str, value: str, environ: Mapping[str, str], folder: Pa
     question = BY_KEY.get(key)
     if question is None:
         names = ", ".join(BY_KEY)
-        raise Fatal(
-            "MM-ACC-ANSWER", _("{key}: unknown key; valid keys: {names}").format(key=key, names=names)
-        )
+        raise Fatal("MM-ACC-ANSWER", _(t"{key}: unknown key; valid keys: {names}"))
     if question.may_be_none and value.strip().lower() in _NO:
         return NONE
     try:
@@ -406,12 +404,7 @@ def validate_answer(key: str, value: str, environ: Mapping[str, str], folder: Pa
         expected = (
             error.args[0] if error.args and isinstance(error.args[0], Message) else verbatim(str(error))
         )
-        raise Fatal(
-            "MM-ACC-ANSWER",
-            _("{key} ({question}): expected {reason}").format(
-                key=key, question=question.prompt, reason=expected
-            ),
-        ) from None
+        raise Fatal("MM-ACC-ANSWER", _(t"{key} ({question.prompt}): expected {expected}")) from None
 
 
 def _resolve_reference(value: str, environ: Mapping[str, str], folder: Path) -> str:
@@ -419,15 +412,13 @@ def _resolve_reference(value: str, environ: Mapping[str, str], folder: Path) -> 
     scheme, __, name = value.partition(":")
     if scheme == "env" and name:
         if name not in environ:
-            raise ValueError(_("a value in the variable {name}, but it is not set").format(name=name))
+            raise ValueError(_(t"a value in the variable {name}, but it is not set"))
         return environ[name]
     if scheme == "file" and name:
         try:
             return (folder / Path(name).expanduser()).read_text(encoding="utf-8-sig")
         except OSError, UnicodeDecodeError:
-            raise ValueError(
-                _("a value in the file {name}, but it cannot be read").format(name=name)
-            ) from None
+            raise ValueError(_(t"a value in the file {name}, but it cannot be read")) from None
     return value
 
 
@@ -441,10 +432,7 @@ def read_answers(file: Path) -> dict[str, str]:
         tree = parse_toml(read_limited_text(file))
     except (OSError, UnicodeDecodeError, tomllib.TOMLDecodeError) as error:
         cause = error.strerror if isinstance(error, OSError) else str(error)
-        raise Fatal(
-            "MM-ACC-ANSWER",
-            _("{file} is not valid TOML ({cause})").format(file=file.name, cause=cause),
-        ) from None
+        raise Fatal("MM-ACC-ANSWER", _(t"{file.name} is not valid TOML ({cause})")) from None
     return dict(_flatten(tree, ""))
 
 

@@ -46,7 +46,7 @@ async def register(installation: Installation, answers: Mapping[str, str]) -> No
             _("only the simulator has a registration API; use the web portals of the real systems")
         )
     if missing:
-        raise _registration_error(_("--register needs {missing}").format(missing=", ".join(missing)))
+        raise _registration_error(_(t"--register needs {', '.join(missing)}"))
     lacks_mnemonic = calls_esia(installation) and not installation.value(
         "systems.toml", "gosuslugi", "client"
     )
@@ -81,9 +81,7 @@ class _RegistrationClient:
                 status = response.status
                 raw = await response.read()
         except aiohttp.ClientError, TimeoutError, OSError:
-            raise Transient(
-                "MM-ACC-UNREACHABLE", _("{reason} cannot be reached").format(reason=text)
-            ) from None
+            raise Transient("MM-ACC-UNREACHABLE", _(t"{text} cannot be reached")) from None
         try:
             payload = orjson.loads(raw)
         except orjson.JSONDecodeError:
@@ -93,9 +91,7 @@ class _RegistrationClient:
         code, message = _parse_error(payload)
         raise Refused(
             "MM-ACC-REFUSED",
-            _("{reason} rejected the registration: {message} ({status})").format(
-                reason=text, message=message, status=status
-            ),
+            _(t"{text} rejected the registration: {message} ({status})"),
             said=code,
             reason=message,
         )
@@ -173,4 +169,4 @@ def _organization(installation: Installation) -> Body:
 
 
 def _registration_error(message: Message) -> Fatal:
-    return Fatal("MM-ACC-STAND", _("Registration: {reason}").format(reason=message))
+    return Fatal("MM-ACC-STAND", _(t"Registration: {message}"))

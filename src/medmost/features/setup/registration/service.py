@@ -87,8 +87,7 @@ def store_certificate(installation: Installation, pem: str) -> None:
     key = installation.secret(KEY)
     if key and not has_external_signer(installation) and not same_key(key, pem):
         raise Fatal(
-            "MM-ACC-CERTIFICATE",
-            _("Certificate rejected: it was not issued for the key secrets/{key}").format(key=KEY),
+            "MM-ACC-CERTIFICATE", _(t"Certificate rejected: it was not issued for the key secrets/{KEY}")
         )
     installation.put_secret(CERTIFICATE, pem)
 

@@ -345,7 +345,7 @@ def _rate_step(installation: Installation, side: str, title: Message) -> AccessS
 
 def _public_address_step(installation: Installation) -> AccessStep:
     url = console_url(installation)
-    title = _("The public address: {address}").format(address=url)
+    title = _(t"The public address: {url}")
     return _step("PUBLIC-ADDRESS", url != UNKNOWN_URL, title, _PUBLIC_ADDRESS_TODO, "console.public_url")
 
 

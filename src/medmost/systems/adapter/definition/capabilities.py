@@ -34,9 +34,9 @@ def _limits(system: SystemFile) -> Iterator[Message]:
         kind for kind in BUILTIN_KINDS if system.collections and kind not in system.collections
     ):
         yield _(
-            "The system does not support the data types {omitted}, so they are neither read nor transferred "
-            "in either direction."
-        ).format(omitted=omitted)
+            t"The system does not support the data types {omitted}, so they are neither read nor transferred "
+            t"in either direction."
+        )
     yield from _write_limits(system)
     if system.lists_per_patient:
         yield _(

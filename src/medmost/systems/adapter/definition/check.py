@@ -71,7 +71,7 @@ class _Validator:
     def _error(self, where: str, message: Message, allowed: Iterable[str] = ()) -> _LineError:
         listed = ", ".join(allowed)
         if listed:
-            message = _("{reason}; allowed: {listed}").format(reason=message, listed=listed)
+            message = _(t"{message}; allowed: {listed}")
         line = self._source.line(where)
         error = self._source.error(self._source.codes.rule, line, "", message)
         failure = _LineError(error.code, Message.of(error))
@@ -85,7 +85,7 @@ class _Validator:
             if not is_root and paths.parse(path) is None:
                 yield self._error(
                     where,
-                    _('"{place}" is not a valid path').format(place=path),
+                    _(t'"{path}" is not a valid path'),
                     ("name", "section.name", "list[key=value].name", "list[0]"),
                 )
         if not _is_time_zone(self._system.record.changed.zone):
@@ -104,9 +104,7 @@ class _Validator:
             if not address.startswith(("/", "{records}")) or address.startswith("//"):
                 yield self._error(
                     where,
-                    _(
-                        '"{address}": the URL must start with / or {{records}}; set the host in systems.toml'
-                    ).format(address=address),
+                    _(t'"{address}": the URL must start with / or {{records}}; set the host in systems.toml'),
                 )
             elif "?" in address or "#" in address or not address.isprintable():
                 yield self._error(
@@ -223,8 +221,7 @@ class _Validator:
         for name, text in headers.items():
             if name.lower() in reserved:
                 yield self._error(
-                    f"{where}.{name}",
-                    _("the header {name} is set by medmost and cannot be overridden").format(name=name),
+                    f"{where}.{name}", _(t"the header {name} is set by medmost and cannot be overridden")
                 )
             elif not (name + text).isprintable() or not name.isascii() or " " in name or ":" in name:
                 yield self._error(f"{where}.{name}", _("invalid header name or value"))
@@ -241,7 +238,7 @@ class _Validator:
                 message = suggest_spelling(name, allowed)
                 yield self._error(
                     where,
-                    _("unknown placeholder {{{name}}}{reason}").format(name=name, reason=message),
+                    _(t"unknown placeholder {{{name}}}{message}"),
                     (f"{{{placeholder}}}" for placeholder in allowed),
                 )
 
@@ -249,7 +246,7 @@ class _Validator:
     def _login(self) -> Iterator[_LineError]:
         login = self._system.login
         if login.by in ("client credentials", "session", "esia") and login.at is None:
-            yield self._error("$.login", _('login "{by}" requires `at`').format(by=login.by))
+            yield self._error("$.login", _(t'login "{login.by}" requires `at`'))
         sent = login.body or login.form or login.headers
         token = login.token or login.cookie
         if login.by == "session" and not (sent and token):
@@ -272,9 +269,7 @@ class _Validator:
             required = required[1:] if pages.by == "border" else ()  # such a list can be read in full
         for name in required:
             if name not in names:
-                yield self._error(
-                    "$.list.ask", _("`list.ask` must use the placeholder {{{name}}}").format(name=name)
-                )
+                yield self._error("$.list.ask", _(t"`list.ask` must use the placeholder {{{name}}}"))
         if pages.by == "whole":
             return
         if pages.by == "border":
@@ -284,7 +279,7 @@ class _Validator:
                 )
             return
         if pages.at is None:
-            yield self._error("$.list.pages", _("paging by `{by}` requires `at`").format(by=pages.by))
+            yield self._error("$.list.pages", _(t"paging by `{pages.by}` requires `at`"))
         if pages.by == "token" and "token" not in names_in_body(config.next):
             yield self._error("$.list", _("`next` must use the placeholder {token}"))
 
@@ -352,9 +347,7 @@ class _Validator:
         }
         for keyword, (body, names) in required.items():
             for name in sorted(names - {*names_in_body(body)}) if body is not None else ():
-                yield self._error(
-                    f"$.bulk.{keyword}", _("the placeholder {{{name}}} is missing").format(name=name)
-                )
+                yield self._error(f"$.bulk.{keyword}", _(t"the placeholder {{{name}}} is missing"))
 
     def _find(self) -> Iterator[_LineError]:
         find = self._system.find
@@ -382,9 +375,7 @@ class _Validator:
                     for placeholder in names_in(text):
                         if paths.parse(placeholder) is None:
                             where = f"$.find.key.{keyword}.{kind}.{member}"
-                            yield self._error(
-                                where, _('"{place}" is not a valid path').format(place=placeholder)
-                            )
+                            yield self._error(where, _(t'"{placeholder}" is not a valid path'))
 
     def _ids(self) -> Iterator[_LineError]:
         references = self._system.ids
@@ -424,14 +415,13 @@ class _Validator:
             for name in getattr(self._system, keyword):
                 if self._system.references:
                     message = _(
-                        "`{keyword}` cannot be combined with `references`, which is for FHIR servers: remove "
-                        "one of them"
-                    ).format(keyword=keyword)
+                        t"`{keyword}` cannot be combined with `references`, which is for FHIR servers: "
+                        t"remove one of them"
+                    )
                     yield self._error(f"$.{keyword}.{name}", message)
                 elif name in names or "." in name:
                     yield self._error(
-                        f"$.{keyword}.{name}",
-                        _('the name "{name}" is already used or contains a period').format(name=name),
+                        f"$.{keyword}.{name}", _(t'the name "{name}" is already used or contains a period')
                     )
                 names.add(name)
 
@@ -441,9 +431,7 @@ class _Validator:
             for index, entry in enumerate(entries):
                 if (other := owners.setdefault(str(entry), meaning)) != meaning:
                     where = f"$.errors.means.{meaning}[{index}]"
-                    yield self._error(
-                        where, _('"{entry}" is already listed under {other}').format(entry=entry, other=other)
-                    )
+                    yield self._error(where, _(t'"{entry}" is already listed under {other}'))
 
 
 def _is_time_zone(name: str) -> bool:

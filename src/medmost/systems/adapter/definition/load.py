@@ -125,9 +125,7 @@ def _extend(source: YamlSource) -> None:
             source.codes.rule,
             source.line("$.extends"),
             "",
-            _('extends: unknown built-in system "{name}"; allowed: {allowed}').format(
-                name=name, allowed=allowed
-            ),
+            _(t'extends: unknown built-in system "{name}"; allowed: {allowed}'),
         )
     base = _extended(SHIPPED / f"{name}.yaml")
     # A login and a set of collections are replaced, because a mixture of two makes no sense.
@@ -185,9 +183,4 @@ def system_path(name: str, folder: Path | None) -> Path:
         return SHIPPED / f"{name}.yaml"
     custom_names = [path.stem for path in folder.glob("*.yaml")] if folder is not None else []
     available = ", ".join(sorted({*shipped_names(), *custom_names}))
-    raise Fatal(
-        "MM-SYSTEM-UNKNOWN",
-        _('systems.toml: unknown system "{name}"; allowed: {available}').format(
-            name=name, available=available
-        ),
-    )
+    raise Fatal("MM-SYSTEM-UNKNOWN", _(t'systems.toml: unknown system "{name}"; allowed: {available}'))

@@ -44,8 +44,5 @@ class EmptyPages:
         self._count = 0 if rows else self._count + 1
         if self._count > MAX_EMPTY_PAGES:
             raise invalid_response_error(
-                self._side,
-                _("the list returned more than {max_empty_pages} empty pages in a row").format(
-                    max_empty_pages=MAX_EMPTY_PAGES
-                ),
+                self._side, _(t"the list returned more than {MAX_EMPTY_PAGES} empty pages in a row")
             )

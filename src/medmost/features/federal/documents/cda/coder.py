@@ -97,7 +97,7 @@ class Coder:
         if dictionary is None and oid not in self._declared:
             raise TemplateMistake(_("write the dictionary's OID as a quoted literal, not as an expression"))
         if dictionary is None:
-            message = _("the dictionary {oid} is not loaded: medmost dictionaries load").format(oid=oid)
+            message = _(t"the dictionary {oid} is not loaded: medmost dictionaries load")
             self._report("", message)
             return []
         text = _text(value)
@@ -126,11 +126,9 @@ class Coder:
 
     def _report_no_match(self, dictionary: Dictionary, value: Any, text: str, match_count: int) -> None:
         label = f"{dictionary.oid} «{dictionary.name}» {dictionary.version}"
-        message = _("the dictionary {label} does not contain «{text}»").format(label=label, text=text)
+        message = _(t"the dictionary {label} does not contain «{text}»")
         if match_count:
-            message = _("«{text}» matches {match_count} codes in the dictionary {label}").format(
-                label=label, text=text, match_count=match_count
-            )
+            message = _(t"«{text}» matches {match_count} codes in the dictionary {label}")
         if isinstance(value, Value):
             advice = _("{reason} (map it to an official code in gosuslugi.remd.codes)")
             value.report_error(advice.format(reason=message))

@@ -105,7 +105,7 @@ def copy_builtin_templates(target: Path) -> None:
             copy.parent.mkdir(exist_ok=True)
             copy.write_bytes(content)
     except OSError as error:
-        message = _("cannot create the directory {path}: {reason}").format(path=target, reason=error.strerror)
+        message = _(t"cannot create the directory {target}: {error.strerror}")
         raise Fatal("MM-CLI-FILE", message) from None
 
 
@@ -113,7 +113,7 @@ def _load(number: str, roots: Sequence[Path], contents: Mapping[Path, bytes]) ->
     files = [file for root in roots if (file := root / number / "edition.yaml").is_file()]
     if not files:
         directory = roots[0] / number
-        raise Fatal("MM-DOC-TEMPLATE", _("{directory}: edition.yaml is missing").format(directory=directory))
+        raise Fatal("MM-DOC-TEMPLATE", _(t"{directory}: edition.yaml is missing"))
     edition = validate_file(YamlSource(files[0], FILE_ERROR_CODES), EditionFile)
     folders = tuple(folder for root in roots for folder in (root / number, root) if folder.is_dir())
     values: dict[str, Any] = msgspec.structs.asdict(edition) | {"number": number, "folders": folders}

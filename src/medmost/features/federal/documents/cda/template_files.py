@@ -94,16 +94,16 @@ def _reason(error: Exception) -> Message:
     if isinstance(error, TemplateMistake):
         return error.reason
     if isinstance(error, TemplateNotFound):
-        return _("the file {name} does not exist").format(name=error.name)
+        return _(t"the file {error.name} does not exist")
     text = str(error).partition("\n")[0][:300]
     if isinstance(error, etree.XMLSyntaxError):
-        return _("its output is not well-formed XML: {reason}").format(reason=text)
+        return _(t"its output is not well-formed XML: {text}")
     return verbatim(text if isinstance(error, TemplateError | TypeError) else type(error).__name__)
 
 
 class _UnknownField(TemplateMistake):
     def __init__(self, path: str) -> None:
-        super().__init__(_("the field {path} does not exist").format(path=path))
+        super().__init__(_(t"the field {path} does not exist"))
 
 
 class _AssumedModule(TemplateModule):

@@ -52,7 +52,7 @@ def load(
     with show_progress("file"):
         dictionaries = read_dictionaries(paths, skipped.append)
     for error in skipped:
-        err.print(localized(_("Skipped {error}").format(error=Message.of(error))), style="yellow")
+        err.print(_(t"Skipped {Message.of(error)}"), style="yellow")
     # It can end an edition in use, after which no further batch could be loaded.
     dictionaries.sort(key=lambda dictionary: dictionary.oid == KINDS_OF_DOCUMENTS)
     code = 0
@@ -116,7 +116,7 @@ def show(response: list[DictionaryLine]) -> None:
         localized(_("Version")),
         localized(_("Rows")),
     )
-    output = table(*headers, localized(_("Documents")), localized(_("Missing")))
+    output = table(*headers, _("Documents"), _("Missing"))
     for line in response:
         version = line.version or "–"
         if line.sample:

@@ -54,13 +54,13 @@ class OwnCodes:
             elif not entry.official:
                 yield entry, _("the official code is not filled in")
             elif dictionary.coding(entry.official) is None:
-                yield entry, _("the dictionary has no code {code}").format(code=entry.official)
+                yield entry, _(t"the dictionary has no code {entry.official}")
             elif name := dictionary.name_of(entry.own):
-                yield entry, _("the key is itself the official code of «{name}»").format(name=name)
+                yield entry, _(t"the key is itself the official code of «{name}»")
             elif (named := dictionary.named(entry.own)) and entry.official not in {row.code for row in named}:
                 yield (
                     entry,
-                    _("the key is itself the official name of code {code}").format(code=named[0].code),
+                    _(t"the key is itself the official name of code {named[0].code}"),
                 )
 
     def withheld_codes(

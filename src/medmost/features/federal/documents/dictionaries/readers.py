@@ -142,11 +142,11 @@ def _json(file: Path) -> Any:
     except OSError as error:
         raise Fatal("MM-DICT-FILE", reason(file, error)) from error
     except orjson.JSONDecodeError as error:
-        raise file_error(file, _("not valid JSON, line {line}").format(line=error.lineno)) from error
+        raise file_error(file, _(t"not valid JSON, line {error.lineno}")) from error
     except TableError as error:
         raise file_error(file, Message.of(error) if error.line else _("not valid JSON")) from error
     if is_too_deep(body):
-        raise file_error(file, _("nested more than {max_depth} levels deep").format(max_depth=MAX_DEPTH))
+        raise file_error(file, _(t"nested more than {MAX_DEPTH} levels deep"))
     return body
 
 
@@ -194,17 +194,14 @@ class _ResponseCollector:
             )
         if str(part.get("result", "OK")).upper() != "OK":
             message = str(part.get("resultText") or part.get("message") or part["result"])[:200]
-            raise file_error(file, _("the registry returned an error: {message}").format(message=message))
+            raise file_error(file, _(t"the registry returned an error: {message}"))
         oid = _oid_of(part) or known or oid_in(file)
         if (rows := _rows_of(part)) is None:
             if not oid:
                 raise file_error(file, _("the passport contains no dictionary OID"))
             if oid in self._passports and self._passports[oid][1].get("version") != part.get("version"):
                 raise file_error(
-                    file,
-                    _("the dictionary {oid} has two passports with different versions: keep only one").format(
-                        oid=oid
-                    ),
+                    file, _(t"the dictionary {oid} has two passports with different versions: keep only one")
                 )
             self._passports[oid] = file, part
         elif oid:
@@ -252,15 +249,12 @@ class _ResponseCollector:
 
     def _combined(self, oid: str, file: Path, passport: dict[str, Any]) -> Dictionary:
         if oid not in self._rows:
-            raise file_error(file, _("the data of the dictionary {oid} is missing").format(oid=oid))
+            raise file_error(file, _(t"the data of the dictionary {oid} is missing"))
         source, rows, total = self._rows[oid]
         expected = max(total, _integer(passport.get("rowsCount")))
         if len(rows) < expected:
             raise file_error(
-                source,
-                _("found only {count} of {expected} rows: load all pages of the dictionary").format(
-                    count=len(rows), expected=expected
-                ),
+                source, _(t"found only {len(rows)} of {expected} rows: load all pages of the dictionary")
             )
         columns: dict[str, None] = {}
         cells = [_cells(source, number, row) for number, row in enumerate(rows, 1)]
@@ -314,7 +308,7 @@ def _cells(file: Path, number: int, row: Any) -> dict[str, str]:
     if isinstance(row, list) and all(isinstance(cell, dict) and "column" in cell for cell in row):
         row = {str(cell["column"]): cell.get("value") for cell in row}
     if not isinstance(row, dict):
-        raise file_error(file, _("record {number} is not a dictionary row").format(number=number))
+        raise file_error(file, _(t"record {number} is not a dictionary row"))
     return {column: _text(value) for column, value in row.items()}
 
 
@@ -337,9 +331,7 @@ def _from_table(file: Path) -> Dictionary:
     if version is None:
         raise file_error(
             file,
-            _(
-                "the version is unknown: add {index} to the directory, or name the file {oid}_VERSION.csv"
-            ).format(index=INDEX, oid=oid),
+            _(t"the version is unknown: add {INDEX} to the directory, or name the file {oid}_VERSION.csv"),
         )
     tables = _tables(file, oid, metadata.get("columns") or ())
     columns = list(tables[0].columns)
@@ -347,12 +339,7 @@ def _from_table(file: Path) -> Dictionary:
     rows = [_row(file, table, line, columns, code) for table in tables for line in table.lines]
     _restore_integers(rows, columns)
     if len(rows) != (expected := _integer(metadata.get("rows"))) and expected:
-        raise file_error(
-            file,
-            _("found {count} rows, but {index} specifies {expected}").format(
-                count=len(rows), index=INDEX, expected=expected
-            ),
-        )
+        raise file_error(file, _(t"found {len(rows)} rows, but {INDEX} specifies {expected}"))
     return _sound(
         file, Dictionary(oid, _version(file, version), str(metadata.get("name") or oid), columns, rows)
     )
@@ -360,11 +347,7 @@ def _from_table(file: Path) -> Dictionary:
 
 def _row(file: Path, table: Table, line: SheetRow, columns: list[str], code: int | None) -> list[str]:
     """Return the cells of a line. `code` is the position of the key column."""
-    message = (
-        _('sheet "{sheet}", line {number}').format(sheet=table.sheet, number=line.number)
-        if table.sheet
-        else _("line {number}").format(number=line.number)
-    )
+    message = _(t'sheet "{table.sheet}", line {line.number}') if table.sheet else _(t"line {line.number}")
     if (mismatch := table.width_mismatch(line)) and mismatch[0] > mismatch[1]:
         raise file_error(
             file,
@@ -456,7 +439,7 @@ def _with_all_columns(table: Table) -> Table:
 # ---------------------------------------------------------------- validation
 def _version(file: Path, version: Any) -> str:
     if not isinstance(version, str) or not _VERSION.fullmatch(version.strip()):
-        raise file_error(file, _("invalid dictionary version: {version}").format(version=version))
+        raise file_error(file, _(t"invalid dictionary version: {version}"))
     return version.strip()
 
 
@@ -489,21 +472,19 @@ def _sound(file: Path, dictionary: Dictionary) -> Dictionary:
     seen: dict[str, bool] = {}
     for number, row in enumerate(rows, 1):
         if not row[code]:
-            raise file_error(file, _("record {number} has no code").format(number=number))
+            raise file_error(file, _(t"record {number} has no code"))
         if not row[name]:
-            raise file_error(
-                file, _("record {number} ({row}) has no name").format(number=number, row=row[code])
-            )
+            raise file_error(file, _(t"record {number} ({row[code]}) has no name"))
         if _NUMBER_IN_SHORT.fullmatch(row[code]):
             raise file_error(
                 file,
                 _(
-                    "record {number}: a spreadsheet has shortened the code {row}; use the original file from "
-                    "the registry"
-                ).format(number=number, row=row[code]),
+                    t"record {number}: a spreadsheet has shortened the code {row[code]}; use the original "
+                    t"file from the registry"
+                ),
             )
         in_force = not dictionary.is_expired(row)
         if in_force and seen.get(row[code]):
-            raise file_error(file, _("the code {row} appears twice").format(row=row[code]))
+            raise file_error(file, _(t"the code {row[code]} appears twice"))
         seen[row[code]] = in_force or seen.get(row[code], False)
     return msgspec.structs.replace(dictionary, rows=rows)

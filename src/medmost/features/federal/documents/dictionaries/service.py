@@ -63,16 +63,14 @@ def _warnings(tx: Transaction, app: App, oid: str, name: str) -> Iterator[Messag
     """Yield the problems that a stored dictionary causes: it has no name, or it ends an edition in use."""
     if name == oid:
         yield _(
-            "The name of the dictionary {oid} is unknown, so documents show its OID instead. Set `name` in "
-            "index.json, and load the file again"
-        ).format(oid=oid)
+            t"The name of the dictionary {oid} is unknown, so documents show its OID instead. Set `name` in "
+            t"index.json, and load the file again"
+        )
     for kind in document_kinds(app.context) if oid == KINDS_OF_DOCUMENTS else ():
         try:
             app.drafts.check_editions(tx, [kind])
         except Fatal as error:
-            yield _("medmost will not start until you correct this ({code}): {error}").format(
-                code=error.code, error=Message.of(error)
-            )
+            yield _(t"medmost will not start until you correct this ({error.code}): {Message.of(error)}")
 
 
 async def list_dictionaries(app: App, request: ListDictionaries) -> list[DictionaryLine]:  # noqa: ARG001  # the request has no parameters

@@ -277,7 +277,7 @@ class Registration:
         missing = [oid for oid in (KINDS_OF_DOCUMENTS, SIGNER_ROLES_OID) if oid not in versions]
         if missing:
             raise missing_data_error(
-                [DataProblem("", *_("the dictionary {oid} is not loaded").format(oid=oid)) for oid in missing]
+                [DataProblem("", *_(t"the dictionary {oid} is not loaded")) for oid in missing]
             )
         contents = document.contents
         source = self._context.load_pairs(tx, [document.pair])[document.pair].pair.emias.doc

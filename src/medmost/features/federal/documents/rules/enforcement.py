@@ -66,7 +66,7 @@ class RuleEnforcement:
             await self._database.write(partial(self._discard, document=document)) if rules else False
         )
         if is_discarded:
-            message = _("the document violates the ministry's rules. {rules}").format(rules=_stated(rules))
+            message = _(t"the document violates the ministry's rules. {_stated(rules)}")
             raise Refused(VIOLATION_CODE, message, said=VIOLATION_CODE, reason=_stated(rules).ru)
         return replace(document, contents=replace(contents, rules=verdict.package or contents.rules))
 

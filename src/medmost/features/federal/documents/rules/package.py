@@ -79,7 +79,7 @@ class Package:
     def _compile(self, file: Path, template_id: str) -> None:
         root = self._load(file, lambda tree: tree.getroot())
         if names := schematron.unsupported_elements(root):
-            raise self._invalid(file, _("unsupported elements: {names}").format(names=", ".join(names)))
+            raise self._invalid(file, _(t"unsupported elements: {', '.join(names)}"))
         if (allowed := schematron.template_ids(root)) and template_id not in allowed:
             message = _("the rules are for template_id {allowed}, but edition.yaml has {template_id}")
             raise self._invalid(file, message.format(allowed=", ".join(allowed), template_id=template_id))
@@ -180,7 +180,7 @@ class _OutsideFiles(etree.Resolver):  # type: ignore[misc]  # lxml has no type a
             if not path.is_file():  # libxml2 decides whether the schema can do without it
                 return self.resolve_filename(os.fsencode(path), context)
             return self.resolve_string(path.read_bytes(), context, base_url=_url_of(path))
-        self.refusal = _("it refers to {url}, which is outside the package").format(url=url)
+        self.refusal = _(t"it refers to {url}, which is outside the package")
         return self.resolve_string("<rejected/>", context)
 
 

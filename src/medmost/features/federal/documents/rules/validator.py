@@ -166,7 +166,7 @@ class _Runner:
                     await process.stdin.drain()
                 return orjson.loads(await process.stdout.readline())
         except TimeoutError:
-            reason = _("the validator did not respond in {seconds} s").format(seconds=round(TIMEOUT_SECONDS))
+            reason = _(t"the validator did not respond in {round(TIMEOUT_SECONDS)} s")
         except OSError, ValueError:
             reason = _("the validator stopped unexpectedly; check that the server has enough free memory")
         self._fail(reason)

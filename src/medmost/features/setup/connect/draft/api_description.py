@@ -67,7 +67,7 @@ def sampled_members(docs: Sequence[Any]) -> Members:
 
 
 def draft_error(path: Path, reason: Message) -> Fatal:
-    return Fatal("MM-SYSTEM-DRAFT", _("file {file}: {reason}").format(file=path, reason=reason))
+    return Fatal("MM-SYSTEM-DRAFT", _(t"file {path}: {reason}"))
 
 
 def read_api(paths: Sequence[Path]) -> Api:
@@ -106,7 +106,7 @@ def _parse(path: Path) -> Any:
     except UnicodeDecodeError:
         raise draft_error(path, _("save the file as UTF-8")) from None
     except orjson.JSONDecodeError as error:
-        raise draft_error(path, _("invalid JSON in line {line}").format(line=error.lineno)) from None
+        raise draft_error(path, _(t"invalid JSON in line {error.lineno}")) from None
     if is_too_deep(document):
         message = _("nested too deeply (more than {max_yaml_depth} levels)")
         raise draft_error(path, message.format(max_yaml_depth=MAX_DEPTH))

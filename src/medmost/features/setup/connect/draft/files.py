@@ -89,7 +89,7 @@ def missing_list_advice(kinds: Sequence[str], unused_paths: Sequence[str]) -> Me
     lines = [advice.format(files=", ".join(vocabulary.SAVED_LISTS[kind] for kind in kinds))]
     if unused_paths:
         paths = ", ".join(unused_paths[:MAX_LISTED_PATHS]) + ("…" if unused_paths[MAX_LISTED_PATHS:] else "")
-        lines.insert(0, _("These paths match no data type: {paths}").format(paths=paths))
+        lines.insert(0, _(t"These paths match no data type: {paths}"))
     return join(verbatim("\n"), lines)
 
 

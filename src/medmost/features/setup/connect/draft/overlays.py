@@ -191,7 +191,7 @@ def _matched(field: RowField, path: str, values: list[Any]) -> Any:
         return entry  # the system file defines these codes
     if is_certain and not field.codes and (formats or not unread):
         return entry
-    note = _("verify the system's value for each code: {codes}").format(codes=", ".join(field.codes))
+    note = _(t"verify the system's value for each code: {', '.join(field.codes)}")
     return Guess(entry, note if field.codes else _("matched by name or format"))
 
 

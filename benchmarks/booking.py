@@ -19,7 +19,7 @@ from benchmarks.measure import Row, Size, Wanted
 from medmost.auth.throttle import AttemptThrottle
 from medmost.config.system_files import with_channels
 from medmost.crypto.cipher import Cipher
-from medmost.domain.read_purposes import ReadPurpose
+from medmost.domain.reads.read_purposes import ReadPurpose
 from medmost.domain.record import Fields, Observation, Side
 from medmost.features.federal.booking.book import BookingHandler
 from medmost.features.federal.booking.codes import load_codes

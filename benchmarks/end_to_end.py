@@ -17,7 +17,7 @@ from benchmarks.records import policies
 from benchmarks.simulator import RawClient, Simulator, bare, run_simulator
 from medmost.app import App
 from medmost.bootstrap import open_app
-from medmost.domain.read_purposes import ReadPurpose
+from medmost.domain.reads.read_purposes import ReadPurpose
 from medmost.domain.record import BOTH, Doc, Observation, Side
 from medmost.features.reconciliation.audit.compare import audit
 from medmost.sync.inbound.ingest import ingest_mapped

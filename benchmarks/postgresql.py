@@ -29,7 +29,7 @@ from benchmarks.queueing import addresses
 from benchmarks.records import observations, policies
 from medmost.app import App
 from medmost.crypto.cipher import Cipher
-from medmost.domain.read_purposes import ReadPurpose
+from medmost.domain.reads.read_purposes import ReadPurpose
 from medmost.domain.record import BOTH, Doc, Observation, Side
 from medmost.mapping import load_mappings
 from medmost.store.backends.postgresql import PostgresqlDatabase

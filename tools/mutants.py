@@ -21,17 +21,17 @@ ALIASES = {
     "patient_guard": "sync/matching/patient",
     "policy_changes": "sync/matching/link_extension",
     "reassignment": "sync/matching/reassignment",
-    "reassignment_rules": "domain/reassignment",
+    "reassignment_rules": "domain/patients/reassignment",
     "absorb": "sync/inbound/ingest",
     "settle": "sync/outbound/*results sync/outbound/read_backs sync/outbound/write_errors",
     "visit_hours": "sync/waits/slot_waits",
     "new_policies": "sync/matching/link_extension",
     "quarantined": "sync/rereads/quarantine",
     "hand_over": "sync/matching/reassignment",
-    "reassigning": "domain/reassignment",
+    "reassigning": "domain/patients/reassignment",
     "commit": "sync/commit",
     "held_rereads": "sync/rereads/held_records",
-    "renumbered": "sync/pairs/owners",
+    "renumbered": "sync/pairs/patients/owners",
     "review_reasons": "domain/reasons",
     "waits": "sync/waits/postpone",
     "way": "sync/**/*",
@@ -43,7 +43,7 @@ SUPPORT_DIRECTORIES = ("tests", "tools")
 
 
 def module_files(name: str) -> list[Path]:
-    for patterns in (ALIASES.get(name, name), f"domain/{name}", f"sync/*/{name}"):
+    for patterns in (ALIASES.get(name, name), f"domain/**/{name}", f"sync/**/{name}"):
         if files := sorted(file for pattern in patterns.split() for file in SOURCE.glob(f"{pattern}.py")):
             return files
     raise argparse.ArgumentTypeError(f"{name!r} is not a module of medmost.domain or medmost.sync")

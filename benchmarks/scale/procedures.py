@@ -21,7 +21,7 @@ from medmost.mapping.version import kind_hash
 from medmost.store.channels import bookings
 from medmost.store.controls import mapping_versions
 from medmost.store.leader import SoleProcess
-from medmost.store.records import link_counts
+from medmost.store.records.consents import link_counts
 from medmost.sync.engine.housekeeping import run_housekeeping
 from medmost.sync.remapping import remap
 from medmost.upgrades import steps as upgrade_steps

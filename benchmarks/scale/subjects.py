@@ -11,7 +11,7 @@ from medmost.domain.record import Side
 from medmost.features.daily_work.tasks.grouping import task_id
 from medmost.features.daily_work.tasks.store import Problem
 from medmost.store.controls import comparisons, drift, safety_stops
-from medmost.store.records import sentences
+from medmost.store.records.indexes import sentences
 from medmost_demo.channel_activity import export
 from medmost_demo.demo import consents
 

@@ -22,7 +22,7 @@ from medmost.features.reconciliation.audit.cli import print_audit
 from medmost.features.reconciliation.audit.schemas import AuditNow
 from medmost.server.run import serve_app
 from medmost.store.channels import policy_checks
-from medmost.store.records import backlog
+from medmost.store.records.consents import backlog
 from medmost.terminal.output import lang, localized, out
 from medmost.terminal.progress import show_progress
 from medmost.translation import gettext as _

@@ -31,7 +31,7 @@ from medmost.queue.embedded import Wakeup
 from medmost.queue.kafka import Kafka
 from medmost.queue.rabbitmq import RabbitMQ
 from medmost.store.clock import StoreClock
-from medmost.store.records import deliveries
+from medmost.store.records.outbox import deliveries
 from medmost.sync.outbound.broker_consumer import BrokerFeed
 from medmost.sync.outbound.broker_relay import Relay
 from medmost.sync.outbound.deliver import Deliverer

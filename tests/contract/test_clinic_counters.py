@@ -10,7 +10,7 @@ from medmost.store.backends.postgresql import PostgresqlDatabase
 from medmost.store.database import Database
 from medmost.store.history import clinic_activity
 from medmost.store.history.clinic_activity import Change, Totals
-from medmost.store.records import clinics
+from medmost.store.records.indexes import clinics
 from support.memory.app import memory_env
 
 DAY = 86_400

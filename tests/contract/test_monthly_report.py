@@ -19,7 +19,7 @@ from medmost.store.backends.postgresql import PostgresqlDatabase
 from medmost.store.channels import bookings
 from medmost.store.channels.bookings import CallOutcome
 from medmost.store.history import events, monthly_counts
-from medmost.store.records import link_counts, links
+from medmost.store.records.consents import link_counts, links
 from medmost.sync.rereads.patient_links import close_link
 from support.console.server import app_of
 from support.memory.app import ManualClock, memory_env

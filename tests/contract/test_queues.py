@@ -19,7 +19,7 @@ from medmost.domain.errors import Fatal, Transient
 from medmost.queue.contract import decode_message, encode_messages
 from medmost.queue.kafka import Kafka
 from medmost.queue.rabbitmq import RabbitMQ
-from medmost.store.records.broker_marks import OVERDUE_SECONDS, RELAY_SECONDS
+from medmost.store.records.outbox.broker_marks import OVERDUE_SECONDS, RELAY_SECONDS
 from services.brokers import broker, exclusive
 from support.databases import FreshDatabase
 from support.e2e.assert_in_sync import duplicate_writes, wait_until_in_sync

@@ -10,7 +10,7 @@ import pytest
 from drills.harness import HOUR, MINUTE, Site
 from medmost.domain.record import Side
 from medmost.features.rollout.stages import transitions
-from medmost.store.records import deliveries
+from medmost.store.records.outbox import deliveries
 
 RETRY_SECONDS = 15 * MINUTE
 

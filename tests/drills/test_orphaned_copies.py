@@ -6,7 +6,7 @@ from drills.harness import DAY, HOUR, IS_FULL
 from drills.restore_day import POLICY
 from drills.restore_site import RestoreSite
 from medmost.domain.record import Side
-from medmost.sync.pairs.stored_values import has_values
+from medmost.sync.pairs.consents.stored_values import has_values
 
 pytestmark = pytest.mark.slow
 CITIZENS = ("bystander", "new patient", "corrected", "annulled")

@@ -14,7 +14,8 @@ from medmost.features.federal.booking.directory import moscow_time, parse_slot_i
 from medmost.store import erasure
 from medmost.store.backends.postgresql import WRITE_LOCK, PostgresqlDatabase
 from medmost.store.channels import bookings
-from medmost.store.records import links, pairs
+from medmost.store.records import pairs
+from medmost.store.records.consents import links
 from medmost.sync.drift import schema_drift
 from medmost.systems.settings import FerSettings
 from support.fakes.fer_hub import (

@@ -6,7 +6,7 @@ from contextlib import suppress
 
 import pytest
 
-from medmost.domain.read_purposes import VERIFY
+from medmost.domain.reads.read_purposes import VERIFY
 from medmost.domain.record import Side
 from medmost.store.backends.postgresql import PostgresqlDatabase
 from medmost.sync.drift.held_fields import reload_holds

@@ -12,7 +12,7 @@ import pytest
 from medmost.domain.record import Side
 from medmost.store.backends.postgresql import PostgresqlDatabase
 from medmost.store.history import clinic_activity
-from medmost.store.records import deliveries
+from medmost.store.records.outbox import deliveries
 from medmost.store.transaction import Transaction
 from support.memory.app import ManualClock, memory_env
 from support.memory.bulk_links import link_all, register_many

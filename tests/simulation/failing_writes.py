@@ -9,7 +9,7 @@ from medmost.domain.record import Side
 from medmost.features.daily_work.tasks import store as tasks
 from medmost.features.records.failed_deliveries.schemas import RetryFailedDeliveries
 from medmost.features.records.failed_deliveries.service import retry
-from medmost.store.records import deliveries
+from medmost.store.records.outbox import deliveries
 from simulation.faults import FAILING_WRITES
 from simulation.runner import Plan, Simulation
 from simulation.system_apis import Gosuslugi

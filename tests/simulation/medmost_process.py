@@ -33,10 +33,10 @@ from medmost.config.quick_lists import candidate_kinds
 from medmost.crypto.cipher import Cipher
 from medmost.crypto.patient_key_file import PatientKeyFile
 from medmost.domain.appointments.table import UnlinkedBookings
-from medmost.domain.consent import moscow_date
+from medmost.domain.consents.consent import moscow_date
 from medmost.domain.errors import Fatal, MedmostError
+from medmost.domain.reads.rereads import StatedTimes
 from medmost.domain.record import BOTH, Side, SideState
-from medmost.domain.rereads import StatedTimes
 from medmost.features.administration.erasure.schemas import ErasePerson
 from medmost.features.administration.erasure.service import erase_person
 from medmost.features.citizens.links.bulk_import_service import add_links
@@ -54,7 +54,9 @@ from medmost.store.clock import StoreClock
 from medmost.store.controls import drift, safety_stops, stages
 from medmost.store.database import Work
 from medmost.store.history import counters, journal
-from medmost.store.records import deliveries, links, pairs
+from medmost.store.records import pairs
+from medmost.store.records.consents import links
+from medmost.store.records.outbox import deliveries
 from medmost.store.schema import upgrade
 from medmost.sync.drift.held_fields import restore_holds
 from medmost.sync.engine.engine import Engine, PollInterval

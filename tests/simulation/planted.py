@@ -13,18 +13,20 @@ from typing import Any
 import structlog
 from msgspec.structs import replace
 
-from medmost.domain import canceled_results, merge, safety_stops
+from medmost.domain import merge, safety_stops
 from medmost.domain.appointments import plans as appointment_plans
 from medmost.domain.appointments import values as appointment_values
 from medmost.domain.appointments.table import Action, Flow, Phase
 from medmost.domain.errors import MedmostError, Refused
 from medmost.domain.record import Observation, Side
+from medmost.domain.results import canceled_results
 from medmost.domain.states import DeliveryState
 from medmost.features.records.conflicts import service as conflict_service
 from medmost.store import erasure
 from medmost.store.history import journal
-from medmost.store.records import deliveries, links
-from medmost.store.records.ended_consents import ConsentHistory
+from medmost.store.records.consents import links
+from medmost.store.records.consents.ended_consents import ConsentHistory
+from medmost.store.records.outbox import deliveries
 from medmost.sync.inbound import unstored_versions, webhooks
 from medmost.sync.matching import erased_patients
 from medmost.sync.outbound import final_rejections, read_backs, send

@@ -5,14 +5,16 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from medmost.domain import current_status, history, merge, pairing
+from medmost.domain import merge, pairing
 from medmost.domain.record import BOTH, Observation, Pair, Side
-from medmost.store.records import cursors
+from medmost.domain.requests import current_status, history
+from medmost.store.records.reads import cursors
 from medmost.sync.inbound import ingest, poll, single_record
 from medmost.sync.matching import find_pair
 from medmost.sync.outbound import deferrals, requests, send, write_errors
 from medmost.sync.outbound.deliver import Deliverer
-from medmost.sync.pairs import authorization, planning, replan
+from medmost.sync.pairs import planning, replan
+from medmost.sync.pairs.consents import authorization
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from simulation.planted import BOTH_EDIT, Patch, violates, wrap
 

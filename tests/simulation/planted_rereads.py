@@ -1,9 +1,9 @@
 """Planted faults in verification, one for each invariant of the runs with a silent clinic."""
 
-from medmost.domain import rereads
 from medmost.domain.pairing import recreate_side
+from medmost.domain.reads import rereads
+from medmost.domain.reads.rereads import Verdict
 from medmost.domain.record import Side
-from medmost.domain.rereads import Verdict
 from medmost.sync.inbound import revisions, suspicions
 from medmost.sync.pairs.replan import replan
 from medmost.sync.rereads import current_versions

@@ -14,8 +14,8 @@ from pathlib import Path
 from typing import Any, get_args
 
 from medmost.config.settings import AuditSettings
+from medmost.domain.reads.rereads import Group
 from medmost.domain.record import Side
-from medmost.domain.rereads import Group
 from medmost.mapping.load import load_mappings
 from medmost.sync.commit import finish
 from medmost.sync.identity import releases

@@ -15,10 +15,10 @@ from typing import NamedTuple
 import pytest
 
 from medmost.domain.appointments.table import UnlinkedBookings
-from medmost.domain.read_purposes import WEBHOOK
+from medmost.domain.reads.read_purposes import WEBHOOK
 from medmost.domain.record import Side
 from medmost.features.citizens.links.create import LinkRequest, open_link
-from medmost.store.records import deliveries
+from medmost.store.records.outbox import deliveries
 from medmost.sync.inbound.ingest import ingest_mapped
 from medmost.sync.rereads.patient_links import close_link
 from simulation.appointment_events import Appointment, VisitSystem

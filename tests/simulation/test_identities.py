@@ -7,9 +7,9 @@ from pathlib import Path
 
 import pytest
 
-from medmost.domain.identity import Person, compare_with_consenter
+from medmost.domain.patients.identity import Person, compare_with_consenter
 from medmost.sync import commit
-from medmost.sync.pairs import authorization
+from medmost.sync.pairs.consents import authorization
 from simulation.database import memory_directory
 from simulation.faults import CARD_EVENTS, IDENTITY_EVENTS
 from simulation.identities import first_name_of

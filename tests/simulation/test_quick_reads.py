@@ -13,7 +13,7 @@ from medmost.domain.record import Side
 from medmost.domain.values.maintenance_windows import parse
 from medmost.store import settings
 from medmost.store.controls import stages
-from medmost.store.records import cursors
+from medmost.store.records.reads import cursors
 from medmost.systems.http.limits import is_quick_read
 from simulation import documents
 from simulation.lasting_gateway import Condition

@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from medmost.store.records import upcoming
+from medmost.store.records.appointments import upcoming
 from simulation.documents import STATUS, slot_fields
 from simulation.medmost_process import Process
 from simulation.runner import silent_plan

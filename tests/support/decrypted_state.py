@@ -14,7 +14,9 @@ from medmost.crypto.patient_key_file import PatientKeyFile
 from medmost.domain.errors import Fatal
 from medmost.store import erasure, key_ring, reencrypt, settings
 from medmost.store.controls import bulk_proposals
-from medmost.store.records import compression, links, patients
+from medmost.store.records import compression
+from medmost.store.records.consents import links
+from medmost.store.records.patients import patients
 from support.leak_check import PersonalData
 
 

@@ -4,7 +4,7 @@ from typing import Any
 
 import msgspec
 
-from medmost.domain.identity import (
+from medmost.domain.patients.identity import (
     Person,
 )
 

@@ -1,6 +1,6 @@
 """The links in a database, for assertions."""
 
-from medmost.store.records import links
+from medmost.store.records.consents import links
 
 MAX_LINKS = 1_000_000
 

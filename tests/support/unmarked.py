@@ -2,8 +2,8 @@
 
 from msgspec.structs import replace
 
-from medmost.domain.marks import CONCLUSION, ROWS
 from medmost.domain.record import Side
+from medmost.domain.results.marks import CONCLUSION, ROWS
 
 
 def read_unmarked(mapping, side, doc):

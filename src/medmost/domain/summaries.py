@@ -9,12 +9,12 @@ from typing import Final
 import msgspec
 
 from medmost.domain.appointments.answers import is_own_ending
-from medmost.domain.canceled_results import is_canceled_result, remaining_values
 from medmost.domain.horizon import starts_at
 from medmost.domain.kinds import Field, Kind
-from medmost.domain.marks import RESULT
 from medmost.domain.record import Fields, Observation, Problem, Reading, Side, SideState, Summary
-from medmost.domain.requests import progress_in
+from medmost.domain.requests.progress import progress_in
+from medmost.domain.results.canceled_results import is_canceled_result, remaining_values
+from medmost.domain.results.marks import RESULT
 from medmost.domain.states import Presence
 
 STATUS = "status"

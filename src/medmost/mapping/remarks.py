@@ -9,9 +9,9 @@ from collections import Counter
 from collections.abc import Callable
 from typing import Final, NamedTuple
 
-from medmost.domain import findings, marks
-from medmost.domain.findings import STATED, Statement
 from medmost.domain.record import Doc, Fields, Findings, Reading, Side
+from medmost.domain.results import findings, marks
+from medmost.domain.results.findings import STATED, Statement
 from medmost.domain.summaries import CANCELLED, STATUS
 from medmost.domain.values import path_writer, paths
 from medmost.mapping import ranges

@@ -23,7 +23,7 @@ from medmost.store import settings
 from medmost.store.controls import stages
 from medmost.store.database import Reader, reading_on
 from medmost.store.history import activity, counters, throughput
-from medmost.store.records import overdue
+from medmost.store.records.outbox import overdue
 from medmost.store.sizes import size_metrics
 from medmost.store.transaction import Transaction
 from medmost.systems.http.client_certificates import days_left

@@ -35,7 +35,8 @@ class CommitStamp(NamedTuple):
 class WithdrawalEntry(msgspec.Struct, frozen=True, tag="withdrawal"):
     """A revoked link. Link IDs can be reused after a rollback, so the first three fields identify it.
 
-    `consent_marks` (see `store.records.ended_consents`) apply even if the rollback loses the link itself.
+    `consent_marks` (see `store.records.consents.ended_consents`) apply even if the rollback loses the link
+    itself.
     """
 
     link: int

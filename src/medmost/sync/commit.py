@@ -2,26 +2,26 @@
 
 from collections.abc import Iterable
 
-from medmost.domain.attribution import is_contested
+from medmost.domain.patients.attribution import is_contested
 from medmost.domain.record import Side
 from medmost.domain.states import Hold, PairState
 from medmost.store.channels import documents
-from medmost.store.records import links
+from medmost.store.records.consents import links
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.identity import erased, history
 from medmost.sync.identity.history import Changes
 from medmost.sync.identity.link_review import LinkReview, load_active
 from medmost.sync.identity.policy_matching import match_policies
-from medmost.sync.pairs import lost_reports
-from medmost.sync.pairs.authorization import Access, authorize
+from medmost.sync.pairs.appointments.slot_copies import recheck_affected_slots
+from medmost.sync.pairs.consents.authorization import Access, authorize
 from medmost.sync.pairs.context import Context
-from medmost.sync.pairs.erased_pairs import is_erased
-from medmost.sync.pairs.kept_copies import keeps_signature
-from medmost.sync.pairs.owners import related_numbers
-from medmost.sync.pairs.policy_changes import expedite_checks
-from medmost.sync.pairs.policy_identity import snapshot
-from medmost.sync.pairs.slot_copies import recheck_affected_slots
+from medmost.sync.pairs.patients import lost_reports
+from medmost.sync.pairs.patients.erased_pairs import is_erased
+from medmost.sync.pairs.patients.owners import related_numbers
+from medmost.sync.pairs.patients.policy_changes import expedite_checks
+from medmost.sync.pairs.patients.policy_identity import snapshot
+from medmost.sync.pairs.results.kept_copies import keeps_signature
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.sync.stops import safety_stops
 from medmost.sync.waits import postpone, slot_waits, swaps

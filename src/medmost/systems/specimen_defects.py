@@ -4,7 +4,7 @@ from functools import cache
 from pathlib import Path
 from typing import Final
 
-from medmost.domain.specimen_defects import DefectVocabulary, Role
+from medmost.domain.results.specimen_defects import DefectVocabulary, Role
 from medmost.files.yaml_source import FileCodes, YamlSource
 from medmost.systems.template_directory import own_file
 from medmost.translation import gettext as _

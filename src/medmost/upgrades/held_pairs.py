@@ -8,15 +8,15 @@ import msgspec
 from medmost.domain.appointments.table import Phase
 from medmost.domain.appointments.values import value_of
 from medmost.domain.kinds import Kind
-from medmost.domain.read_purposes import READ
-from medmost.domain.reassignment import end_quarantine
+from medmost.domain.patients.reassignment import end_quarantine
+from medmost.domain.reads.read_purposes import READ
 from medmost.domain.record import BOTH, Decline, FieldKey, Pair, Side
 from medmost.domain.states import Hold, Missing, PairState, Presence
 from medmost.mapping.drift.lost_values import mapped_paths, value_at
 from medmost.store import settings
 from medmost.store.controls import drift
 from medmost.store.records import pairs
-from medmost.store.records.missing_values import MissingValue
+from medmost.store.records.indexes.missing_values import MissingValue
 from medmost.store.transaction import Transaction
 from medmost.sync.commit import compare_policies, finish, review_links
 from medmost.sync.drift.missing_values import identifies_patient

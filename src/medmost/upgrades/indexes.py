@@ -4,13 +4,14 @@ from typing import Final
 
 from medmost.store import settings
 from medmost.store.filters import NO_FILTER
-from medmost.store.records import causes, pairs, suspicions
-from medmost.store.records import clinics as record_clinics
+from medmost.store.records import pairs
+from medmost.store.records.indexes import causes, suspicions
+from medmost.store.records.indexes import clinics as record_clinics
 from medmost.store.transaction import Transaction
-from medmost.sync.pairs.causes import index_causes
-from medmost.sync.pairs.clinics import REVIEW_STATES, STATES_WITH_VALUES, index_listed
 from medmost.sync.pairs.context import Context
-from medmost.sync.pairs.owning_clinics import has_clinics, owning_clinic
+from medmost.sync.pairs.indexes.causes import index_causes
+from medmost.sync.pairs.indexes.clinics import REVIEW_STATES, STATES_WITH_VALUES, index_listed
+from medmost.sync.pairs.organizations.owning_clinics import has_clinics, owning_clinic
 
 BATCH_SIZE: Final = 250
 _LISTED_CLINICS_DONE: Final = "lists.noted"

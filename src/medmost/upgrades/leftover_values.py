@@ -9,10 +9,10 @@ from medmost.store.records import pairs
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.commit import finish
-from medmost.sync.pairs.authorization import is_without_consent
+from medmost.sync.pairs.consents.authorization import is_without_consent
+from medmost.sync.pairs.consents.stored_values import has_values, was_refiled
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.replan import replan
-from medmost.sync.pairs.stored_values import has_values, was_refiled
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 
 BATCH_SIZE: Final = 200

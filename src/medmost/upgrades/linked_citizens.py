@@ -1,6 +1,6 @@
 """Count the linked citizens once, because releases up to 0.11.0 did not store their number."""
 
-from medmost.store.records import link_counts
+from medmost.store.records.consents import link_counts
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context
 

@@ -7,15 +7,15 @@ Visits are left to verification, whose safety stop lets a clinic in Moscow's zon
 from functools import partial
 from typing import Final
 
-from medmost.domain.bookable import SCHEDULE
-from medmost.domain.read_purposes import READ
+from medmost.domain.appointments.bookable import SCHEDULE
+from medmost.domain.reads.read_purposes import READ
 from medmost.domain.record import Reading, Side
 from medmost.mapping.time_zones import is_other_zone
 from medmost.store.records import pairs
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.commit import finish
-from medmost.sync.pairs.availability import index_batch, index_offers
+from medmost.sync.pairs.appointments.availability import index_batch, index_offers
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.planning import plan_pair
 from medmost.sync.pairs.remap import remap_pair

@@ -13,22 +13,22 @@ from typing import Final, NamedTuple
 import structlog
 
 from medmost.domain.errors import MedmostError, Unusable
-from medmost.domain.marks import RESULT
 from medmost.domain.record import Doc, Fields, Observation, Pair, Side
+from medmost.domain.results.marks import RESULT
 from medmost.domain.rollout.stages import Stage
 from medmost.store.controls import result_review, stages
 from medmost.store.records import pairs
 from medmost.store.transaction import Transaction
 from medmost.sync.commit import finish
 from medmost.sync.inbound.poll import Poller
-from medmost.sync.pairs.disclosures import (
+from medmost.sync.pairs.replan import replan
+from medmost.sync.pairs.results.disclosures import (
     awaits_note_review,
     has_hidden_note,
     has_unreviewed_note,
     shared_specimens,
 )
-from medmost.sync.pairs.replan import replan
-from medmost.sync.pairs.specimen_notes import outdate_copy
+from medmost.sync.pairs.results.specimen_notes import outdate_copy
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.sync.rereads.current_versions import CurrentVersions
 from medmost.sync.rereads.verification import Verification

@@ -9,9 +9,9 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Final
 
-from medmost.domain.marks import RESULT
-from medmost.domain.read_purposes import READ
+from medmost.domain.reads.read_purposes import READ
 from medmost.domain.record import Pair, Side
+from medmost.domain.results.marks import RESULT
 from medmost.domain.states import Presence
 from medmost.domain.summaries import is_cancelled, shows_cancellation
 from medmost.domain.visibility import is_on_display
@@ -20,9 +20,9 @@ from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.commit import finish
 from medmost.sync.pairs.context import Context
-from medmost.sync.pairs.disclosures import has_released_notes, lacks_order_names, restrict_by_name
 from medmost.sync.pairs.replan import replan
-from medmost.sync.pairs.specimen_notes import needs_new_file
+from medmost.sync.pairs.results.disclosures import has_released_notes, lacks_order_names, restrict_by_name
+from medmost.sync.pairs.results.specimen_notes import needs_new_file
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 
 ACTION: Final = READ.action

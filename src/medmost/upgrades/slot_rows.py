@@ -6,9 +6,11 @@ The guards are `slot_log.visit_keys` and `slot_log.purge`.
 from typing import Final
 
 from medmost.crypto.cipher import Cipher
+from medmost.domain.appointments.slot_log import expiry, expiry_of_week
 from medmost.domain.horizon import DAY_SECONDS
-from medmost.domain.slot_log import expiry, expiry_of_week
-from medmost.store.records import memberships, refs, slot_log
+from medmost.store.records import refs
+from medmost.store.records.appointments import slot_log
+from medmost.store.records.reads import memberships
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context
 

@@ -3,14 +3,14 @@
 from functools import partial
 from typing import Final
 
-from medmost.domain.read_purposes import READ
+from medmost.domain.appointments.specialties import CODINGS
+from medmost.domain.reads.read_purposes import READ
 from medmost.domain.record import Reading, Side
-from medmost.domain.specialties import CODINGS
 from medmost.store.records import pairs
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.commit import finish
-from medmost.sync.pairs.availability import index_offers
+from medmost.sync.pairs.appointments.availability import index_offers
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.remap import remap_pair
 from medmost.sync.pairs.replan import replan

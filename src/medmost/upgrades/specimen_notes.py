@@ -3,16 +3,16 @@
 import re
 from typing import Final
 
-from medmost.domain.corrections import keeps_wording
-from medmost.domain.findings import STATED
-from medmost.domain.marks import CONCLUSION
 from medmost.domain.record import Doc, Side
-from medmost.domain.specimen_defects import with_defects_only
+from medmost.domain.results.corrections import keeps_wording
+from medmost.domain.results.findings import STATED
+from medmost.domain.results.marks import CONCLUSION
+from medmost.domain.results.specimen_defects import with_defects_only
 from medmost.mapping.clinical_parts import ADDED
 from medmost.store.records.pairs import PairRow
-from medmost.sync.pairs.disclosures import ANY_SPECIMEN
 from medmost.sync.pairs.replan import replan
-from medmost.sync.pairs.result_marks import accept_wording
+from medmost.sync.pairs.results.disclosures import ANY_SPECIMEN
+from medmost.sync.pairs.results.result_marks import accept_wording
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 
 _STORED_SPECIMEN: Final = re.compile(r"(?:.*/)?Specimen/([^/]+)(?:/_history/.*)?")

@@ -6,8 +6,8 @@ from typing import Final
 
 from medmost.store import settings
 from medmost.store.transaction import Transaction
-from medmost.sync.pairs import clinics
 from medmost.sync.pairs.context import Context
+from medmost.sync.pairs.indexes import clinics
 from medmost.upgrades import (
     acknowledgments,
     episodes,

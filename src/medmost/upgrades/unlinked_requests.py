@@ -4,9 +4,10 @@ from typing import Final
 
 from medmost.domain.horizon import DAY_SECONDS
 from medmost.domain.record import BOTH
-from medmost.domain.requests import REQUEST
+from medmost.domain.requests.progress import REQUEST
 from medmost.domain.states import PairState, Presence
-from medmost.store.records import pairs, rechecks
+from medmost.store.records import pairs
+from medmost.store.records.reads import rechecks
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context
 

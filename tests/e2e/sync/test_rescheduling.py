@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from medmost.domain.read_purposes import WEBHOOK
+from medmost.domain.reads.read_purposes import WEBHOOK
 from medmost.domain.record import Side
 from medmost.sync.inbound.ingest import ingest_mapped
 from medmost.sync.inbound.webhooks import Receiver

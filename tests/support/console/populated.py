@@ -12,7 +12,7 @@ from medmost.store.controls.drift import DriftRow
 from medmost.store.controls.trials import Proposal
 from medmost.store.records import pairs
 from medmost.store.transaction import Transaction
-from medmost.sync.pairs.causes import index_causes
+from medmost.sync.pairs.indexes.causes import index_causes
 from medmost.sync.remapping.mapping_versions import check_mapping_versions
 from support.console.server import ConsoleEnv, policy
 from support.documents.waiting import waiting_document

@@ -20,7 +20,7 @@ from medmost.features.federal.documents.remd.client import RemdClient
 from medmost.features.federal.documents.remd.registration import Registration
 from medmost.store.channels import documents
 from medmost.store.channels.documents import StoredDocument
-from medmost.store.records import deliveries
+from medmost.store.records.outbox import deliveries
 from medmost.systems.channels import ChannelRouter
 from medmost.systems.contract import HandsOverDocuments
 from medmost.systems.signing.signer import make_signer

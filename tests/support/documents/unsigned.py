@@ -6,8 +6,9 @@ from medmost.domain.record import Side
 from medmost.domain.states import DocumentState
 from medmost.store.channels import documents
 from medmost.store.channels.documents import DocumentContents, StoredDocument
-from medmost.store.records import links, pairs
-from medmost.sync.pairs.clinics import index_clinics
+from medmost.store.records import pairs
+from medmost.store.records.consents import links
+from medmost.sync.pairs.indexes.clinics import index_clinics
 from support.console.server import ConsoleEnv
 from support.memory.app import mappings
 from support.memory.visits import ANNA, register_anna

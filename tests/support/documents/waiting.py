@@ -7,7 +7,8 @@ from medmost.domain.states import DocumentState
 from medmost.features.federal.documents.dictionaries.loader import import_dictionary
 from medmost.store.channels import documents
 from medmost.store.channels.documents import DocumentContents, StoredDocument
-from medmost.store.records import links, pairs
+from medmost.store.records import pairs
+from medmost.store.records.consents import links
 from support.console.server import ConsoleEnv
 from support.documents.samples import samples
 from support.documents.unsigned import MINIMAL_FILE

@@ -4,7 +4,7 @@ from typing import Any
 
 import msgspec
 
-from medmost.domain.read_purposes import ReadPurpose
+from medmost.domain.reads.read_purposes import ReadPurpose
 from medmost.domain.record import BOTH, Doc, Observation, Side
 from medmost.mapping.compiler import KindMapping
 from medmost.store.records import pairs

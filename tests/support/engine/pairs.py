@@ -11,7 +11,7 @@ import pytest
 from medmost.crypto.cipher import Cipher
 from medmost.domain.record import Fields, Sent, Side, SideState, packed
 from medmost.domain.states import Presence
-from medmost.store.records import links
+from medmost.store.records.consents import links
 from medmost.store.records.pairs import PairRow
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.replan import (

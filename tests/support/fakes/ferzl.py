@@ -4,7 +4,7 @@ from typing import Any
 
 from lxml import etree
 
-from medmost.domain.insurance import RegisteredPerson, RegisteredPolicy
+from medmost.domain.patients.insurance import RegisteredPerson, RegisteredPolicy
 from medmost.features.federal.insurance.client import DeferredResponse
 from support.paths import SHARED
 

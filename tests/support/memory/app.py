@@ -27,7 +27,8 @@ from medmost.store.backends.sqlite import SqliteDatabase
 from medmost.store.clock import StoreClock
 from medmost.store.controls import stages
 from medmost.store.database import Database
-from medmost.store.records import deliveries, links
+from medmost.store.records.consents import links
+from medmost.store.records.outbox import deliveries
 from medmost.sync.engine.engine import Engine, PollInterval
 from medmost.sync.pairs.context import Context
 from medmost.sync.rereads.patient_links import read_backlog

@@ -13,7 +13,8 @@ from medmost.features.citizens.links.service import confirm_link
 from medmost.features.records.pairs.release_service import release_pair
 from medmost.features.records.pairs.schemas import ReleasePair
 from medmost.store.controls import stages
-from medmost.store.records import links, pairs
+from medmost.store.records import pairs
+from medmost.store.records.consents import links
 from medmost.sync.engine.erasure import erase
 from medmost.systems.gosuslugi.policy_holders import EsiaPolicyHolder, Policy
 from support.memory.app import ManualClock, MemoryEnv, mappings

@@ -3,11 +3,11 @@
 import pytest
 
 from medmost.config.settings import AuditSettings
-from medmost.domain.findings import STATED
 from medmost.domain.record import Side
-from medmost.domain.specimen_defects import DefectVocabulary
+from medmost.domain.results.findings import STATED
+from medmost.domain.results.specimen_defects import DefectVocabulary
 from medmost.mapping import restrictions
-from medmost.sync.pairs import disclosures
+from medmost.sync.pairs.results import disclosures
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.sync.rereads.verification import Verification
 from medmost.systems.fhir import normalize

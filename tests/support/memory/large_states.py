@@ -7,7 +7,7 @@ from medmost.domain.record import Doc, Side
 from medmost.domain.states import DeliveryState
 from medmost.mapping import load_mappings
 from medmost.store.controls import safety_stops
-from medmost.store.records import deliveries
+from medmost.store.records.outbox import deliveries
 from support.memory.app import MemoryEnv
 
 POLICY = {rule.name: rule.example for rule in load_mappings()["policy"].rule.fields} | {"snils": None}

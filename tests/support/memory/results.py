@@ -1,6 +1,6 @@
 """Actions and checks for tests of one patient's results in the in-memory systems."""
 
-from medmost.domain.read_purposes import REPAIR
+from medmost.domain.reads.read_purposes import REPAIR
 from medmost.domain.record import Side
 from medmost.features.reconciliation.audit.compare import audit
 from medmost.sync.inbound.ingest import ingest_mapped

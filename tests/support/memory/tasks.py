@@ -13,7 +13,7 @@ from medmost.features.daily_work.tasks.schemas import RefGroup, ShowLetter, Show
 from medmost.store.backends.postgresql import PostgresqlDatabase
 from medmost.store.channels import citizen_reports
 from medmost.store.records import pairs
-from medmost.sync.pairs.clinics import index_clinics
+from medmost.sync.pairs.indexes.clinics import index_clinics
 from support.console.server import app_of
 from support.memory.app import ManualClock, memory_env
 from support.memory.clinic import ANNA, FIRST, SECOND, ZOYA, Clinic

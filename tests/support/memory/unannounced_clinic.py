@@ -12,9 +12,9 @@ import orjson
 from contract.system_harness import connected
 from medmost.config.settings import AuditSettings
 from medmost.config.system_files import kind_folders
+from medmost.domain.reads.rereads import MAX_WAIT_SECONDS
 from medmost.domain.record import Side
-from medmost.domain.rereads import MAX_WAIT_SECONDS
-from medmost.store.records import suspicions
+from medmost.store.records.indexes import suspicions
 from medmost.sync.rereads.promises import stated_times
 from medmost.sync.rereads.verification import Verification
 from medmost.systems.adapter.definition.load import load_system

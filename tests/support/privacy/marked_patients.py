@@ -11,9 +11,9 @@ from pathlib import Path
 from typing import Any
 
 from medmost.config.settings import GateSettings
-from medmost.domain.consent import LAST_DAY, moscow_date
+from medmost.domain.consents.consent import LAST_DAY, moscow_date
 from medmost.domain.record import BOTH, Side
-from medmost.store.records import links
+from medmost.store.records.consents import links
 from medmost.sync.commit import review_links
 from medmost.sync.rereads.patient_links import read_pending_records
 from support.console.server import ConsoleEnv, console_env

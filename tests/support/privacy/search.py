@@ -14,7 +14,8 @@ from medmost.features.administration.exports.print_views import SHEETS
 from medmost.features.administration.exports.views import RIGHTS as EXPORTS
 from medmost.features.daily_work.tasks.evidence import RECORD_LISTS
 from medmost.store import erasure, reencrypt
-from medmost.store.records import compression, links
+from medmost.store.records import compression
+from medmost.store.records.consents import links
 from medmost.store.transaction import Transaction, is_shared
 from support.console.server import ConsoleEnv
 from support.memory.app import MemoryEnv

@@ -19,7 +19,7 @@ from typing import Any
 
 from medmost.crypto.cipher import Cipher
 from medmost.domain.errors import MedmostError
-from medmost.domain.read_purposes import READ
+from medmost.domain.reads.read_purposes import READ
 from medmost.domain.record import BOTH, Doc, Side
 from medmost.domain.wait_reasons import WaitReason
 from medmost.features.records.conflicts.schemas import ResolveConflict
@@ -29,7 +29,7 @@ from medmost.queue.embedded import Wakeup
 from medmost.store.backends.sqlite import SqliteDatabase
 from medmost.store.controls import stages
 from medmost.store.database import Work
-from medmost.store.records import links
+from medmost.store.records.consents import links
 from medmost.sync.inbound.ingest import ingest_mapped
 from medmost.sync.inbound.poll import Poller
 from medmost.sync.inbound.webhooks import Receiver

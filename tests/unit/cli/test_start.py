@@ -36,7 +36,7 @@ def test_operations_do_not_compile_the_patterns_of_consent_periods() -> None:
     code = "import sys, medmost.bootstrap, medmost.dispatch; print(*sys.modules)"
     result = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True)
     assert "medmost.features.citizens.links.row_dates" in result.stdout.split()
-    assert "medmost.domain.consent_periods" not in result.stdout.split()
+    assert "medmost.domain.consents.consent_periods" not in result.stdout.split()
 
 
 FULL_PROGRAM = typer.main.get_command(app)

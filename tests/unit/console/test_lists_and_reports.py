@@ -9,7 +9,7 @@ import pytest
 
 from medmost.auth.roles import RIGHTS, Right, Role
 from medmost.i18n.journal_entries import action_name, actor_name, format_entry
-from medmost.store.records import clinics
+from medmost.store.records.indexes import clinics
 from support.console.server import ConsoleEnv, console_env, policy
 from support.documents.waiting import waiting_document
 from support.paths import ROOT

@@ -14,7 +14,7 @@ from typing import Any
 import pytest
 
 from medmost.crypto.cipher import Cipher
-from medmost.domain.read_purposes import WEBHOOK
+from medmost.domain.reads.read_purposes import WEBHOOK
 from medmost.domain.record import Side
 from medmost.store.backends.postgresql import PostgresqlDatabase
 from medmost.store.controls import safety_stops

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from medmost.domain.read_purposes import WEBHOOK
+from medmost.domain.reads.read_purposes import WEBHOOK
 from medmost.features.citizens.citizen import reports_service
 from medmost.features.daily_work.notifications.state import Event
 from medmost.i18n.journal_entries import record_history

@@ -5,10 +5,10 @@ from msgspec.structs import replace
 
 from medmost.domain import decisions, pairing
 from medmost.domain.appointments.answers import CANCELLED_BY_CLINIC
-from medmost.domain.canceled_results import as_shown
 from medmost.domain.merge import PlannedWrite, merge
 from medmost.domain.reasons import Reason
 from medmost.domain.record import BOTH, Observation, Pair, Problem, Reading, Side, SideState, Suspicion
+from medmost.domain.results.canceled_results import as_shown
 from medmost.domain.retractions import plan_cancellation_first, plan_for_display, plan_retractions
 from medmost.domain.states import Hold, Loss, Presence
 from medmost.domain.summaries import apply_summary, summarize, summary_of

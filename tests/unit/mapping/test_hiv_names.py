@@ -3,8 +3,8 @@
 import pytest
 
 from medmost.config import load_config
-from medmost.domain.hiv_names import ASSIGNED_HIV_CODES, HIV_CODES, names_hiv
 from medmost.domain.record import Side
+from medmost.domain.results.hiv_names import ASSIGNED_HIV_CODES, HIV_CODES, names_hiv
 from medmost.features.federal.documents.dictionaries.own_codes import OwnCodes
 from medmost.features.federal.documents.dictionaries.readers import read_dictionaries
 from medmost.mapping.load import with_in_person_services

@@ -5,8 +5,8 @@ from typing import Any
 
 import pytest
 
-from medmost.domain import history
 from medmost.domain.record import Side
+from medmost.domain.requests import history
 from medmost.mapping import load_mappings
 
 REQUEST = load_mappings()["request"]

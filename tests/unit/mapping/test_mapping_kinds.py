@@ -5,10 +5,10 @@ from typing import Any
 
 import pytest
 
-from medmost.domain import history
 from medmost.domain.errors import Fatal
 from medmost.domain.kinds import Owner, Style
 from medmost.domain.record import BOTH, Side
+from medmost.domain.requests import history
 from medmost.mapping import load_mappings, mapping_hash
 
 MAPPINGS = load_mappings()

@@ -10,9 +10,9 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from medmost.domain import history
 from medmost.domain.kinds import Style
 from medmost.domain.record import BOTH, Side
+from medmost.domain.requests import history
 from medmost.domain.values import normalize
 from medmost.mapping import load_mappings
 from medmost.mapping.compiler import KindMapping, lens_of

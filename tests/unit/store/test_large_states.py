@@ -14,7 +14,8 @@ from medmost.crypto.cipher import Cipher
 from medmost.domain.record import Side
 from medmost.features.reconciliation.audit.known_state import paired_refs
 from medmost.store.controls import safety_stops
-from medmost.store.records import broker_marks, deliveries, pairs
+from medmost.store.records import pairs
+from medmost.store.records.outbox import broker_marks, deliveries
 from medmost.store.transaction import Transaction
 from medmost.sync.outbound.claim import claim
 from support.memory.app import MemoryEnv, memory_env

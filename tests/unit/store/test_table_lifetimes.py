@@ -14,7 +14,7 @@ from medmost.domain.record import Side
 from medmost.domain.values.moscow_time import MOSCOW
 from medmost.features.federal.documents.dictionaries.loader import DictionaryCache
 from medmost.store import erasure
-from medmost.store.records import links
+from medmost.store.records.consents import links
 from medmost.sync.engine.housekeeping import run_housekeeping
 from medmost.sync.inbound.fhir_state import FhirState
 from medmost.sync.rereads.due_pairs import recheck_next_batch

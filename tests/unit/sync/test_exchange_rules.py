@@ -13,7 +13,7 @@ import msgspec
 import pytest
 
 from medmost.domain.errors import Refused, Transient
-from medmost.domain.read_purposes import ReadPurpose
+from medmost.domain.reads.read_purposes import ReadPurpose
 from medmost.domain.record import BOTH, Side
 from medmost.sync.inbound.ingest import ingest_mapped
 from medmost.sync.pairs.unit_of_work import UnitOfWork

@@ -6,7 +6,7 @@ import pytest
 
 from medmost.domain.record import Side
 from medmost.mapping.load import with_in_person_services
-from medmost.store.records import gaps
+from medmost.store.records.indexes import gaps
 from medmost.sync.remapping.mapping_versions import check_mapping_versions
 from support.memory.app import MemoryEnv, memory_env
 from support.memory.samples import POLICY_NUMBER, document

@@ -9,7 +9,7 @@ from medmost.domain.errors import Fatal, Refused
 from medmost.domain.record import BOTH, Side
 from medmost.features.reconciliation.audit.compare import audit
 from medmost.store.controls import stages
-from medmost.store.records import deliveries
+from medmost.store.records.outbox import deliveries
 from medmost.sync.remapping.channel_changes import reset_channel, verify_channels
 from medmost.systems.channels import ChannelRouter, NoChannel
 from medmost.systems.contract import Write

@@ -6,7 +6,7 @@ import pytest
 
 from medmost.domain.errors import Transient
 from medmost.domain.record import Side
-from medmost.store.records import deliveries
+from medmost.store.records.outbox import deliveries
 from medmost.systems.adapter.definition.load import shipped
 from medmost.systems.error_mapping import error_for_status
 from support.memory.app import ManualClock, MemoryEnv, mappings, memory_env

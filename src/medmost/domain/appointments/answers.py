@@ -14,7 +14,7 @@ from datetime import datetime
 from functools import cache
 from typing import Final
 
-from medmost.domain.bookable import Obstacle
+from medmost.domain.appointments.bookable import Obstacle
 from medmost.domain.kinds import Kind
 from medmost.domain.record import Fields
 from medmost.translation import Message

@@ -6,9 +6,9 @@ All functions are pure. Values are canonical, so two formats of the same phone n
 from collections.abc import Iterable, Sequence
 from typing import Any
 
-from medmost.domain import history
 from medmost.domain.kinds import Kind, Owner, Style
 from medmost.domain.record import Fields
+from medmost.domain.requests import history
 from medmost.translation import Message, verbatim
 from medmost.translation import gettext as _
 

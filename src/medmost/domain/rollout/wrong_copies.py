@@ -5,11 +5,11 @@ Patients outside a rollout percentage follow the rule of their kind's trial.
 
 from collections.abc import Callable
 
-from medmost.domain.corrections import FINAL
 from medmost.domain.kinds import Kind
 from medmost.domain.merge import PlannedWrite, changed
 from medmost.domain.reasons import WRONG_COPY, Reason
 from medmost.domain.record import Pair, Side, SideState
+from medmost.domain.results.corrections import FINAL
 from medmost.domain.retractions import plan_for_display
 from medmost.domain.rollout.stages import Stage, trial_of
 from medmost.domain.states import Presence

@@ -16,8 +16,8 @@ from medmost.operations.results import DisconnectedClinics, WaitingRecords
 from medmost.store.controls import clinic_connections
 from medmost.store.controls.clinic_connections import OTHERS, KindConnections
 from medmost.store.history import clinic_activity
-from medmost.store.records import clinics
 from medmost.store.records.estimates import ClinicSample, Count, extrapolate, sample_clinics
+from medmost.store.records.indexes import clinics
 from medmost.store.transaction import Transaction
 
 if TYPE_CHECKING:

@@ -10,10 +10,10 @@ from typing import Any
 
 import msgspec
 
-from medmost.domain import history
 from medmost.domain.errors import Fatal
 from medmost.domain.kinds import Style
 from medmost.domain.record import BOTH, Doc, Fields, Side
+from medmost.domain.requests import history
 from medmost.domain.values import path_writer, paths
 from medmost.i18n.formatting import describe_value_class
 from medmost.mapping.checks.errors import RuleErrors

@@ -19,7 +19,7 @@ from medmost.translation import Message, join, pgettext, verbatim
 from medmost.translation import gettext as _
 
 HISTORY_ROW = ("id", "origin", "status_id", "at", "title", "comment", "sender", "final")
-"""The fields of a history row, which domain.history compares."""
+"""The fields of a history row, which domain.requests.history compares."""
 _ELEMENT = re.compile(r"([A-Z][A-Za-z]+)((?:\.[a-z][A-Za-z0-9]*(?:\[x\]|\([a-z-]+\))?)+)")
 _CODED = ("code", "text", "whole", "oid")
 _NUMBERS = {"whole", "decimal"}

@@ -8,10 +8,10 @@ from typing import Final
 
 import msgspec
 
-from medmost.domain.insurance import DIFFERENCES
+from medmost.domain.patients.insurance import DIFFERENCES
 from medmost.store.clock import CLOCK_TOLERANCE_SECONDS
 from medmost.store.filters import NO_FILTER, RecordFilter
-from medmost.store.records.patients import IS_POLICY
+from medmost.store.records.patients.patients import IS_POLICY
 from medmost.store.rows import insert_statement, select_rows
 from medmost.store.transaction import Transaction, query_in
 

@@ -9,7 +9,7 @@ from typing import Final
 
 import msgspec
 
-from medmost.domain.marks import RESULT
+from medmost.domain.results.marks import RESULT
 from medmost.domain.states import PairState, Presence
 from medmost.store import settings
 from medmost.store.records import pairs

@@ -2,7 +2,7 @@
 
 Triggers maintain the counts in `tally`. On SQLite, `change_pairs` does this for saved pairs instead, because
 a trigger costs almost as much as inserting a row. For deliveries, see
-`store.records.deliveries.pending`.
+`store.records.outbox.deliveries.pending`.
 """
 
 from collections import Counter

@@ -14,7 +14,7 @@ from medmost.store import settings
 from medmost.store.controls import held_changes, stages
 from medmost.store.filters import RecordFilter
 from medmost.store.records import audit_findings
-from medmost.store.records.set_aside import IS_SET_ASIDE
+from medmost.store.records.outbox.set_aside import IS_SET_ASIDE
 from medmost.store.transaction import Transaction
 
 GRACE_SECONDS: Final = 60

@@ -9,7 +9,8 @@ from typing import Any, Final, NamedTuple
 
 from medmost.domain.kinds import Kind
 from medmost.domain.reasons import Reason
-from medmost.store.records import audit_findings, set_aside
+from medmost.store.records import audit_findings
+from medmost.store.records.outbox import set_aside
 from medmost.store.transaction import Transaction, query_in
 
 _QUERY: Final = (

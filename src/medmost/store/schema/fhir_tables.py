@@ -1,4 +1,4 @@
-"""Tables of the FHIR connector (see `store.records.memberships`). They contain no patient identifiers."""
+"""Tables of the FHIR connector (`store.records.reads.memberships`). They contain no patient identifiers."""
 
 from sqlalchemy import Column, Float, Index, PrimaryKeyConstraint, String, Table
 
@@ -14,7 +14,9 @@ membership = Table(
     metadata,
     Column("member", String, nullable=False),  # an Observation's ID, or the digest of its identifier
     Column("owner", String, nullable=False),  # the ID of a report or a panel
-    Column("expires_at", Float),  # only the rows about Slots and visits (see `store.records.slot_log`)
+    Column(
+        "expires_at", Float
+    ),  # only the rows about Slots and visits (see `store.records.appointments.slot_log`)
     PrimaryKeyConstraint("member", "owner"),
     Index("membership_owner", "owner", "member"),
     Index("membership_expires", "expires_at", **where("expires_at is not null")),

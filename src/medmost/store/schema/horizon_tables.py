@@ -14,7 +14,7 @@ pair_day = Table(
 )
 
 pair_recheck = Table(
-    "pair_recheck",  # see store.records.rechecks
+    "pair_recheck",  # see store.records.reads.rechecks
     metadata,
     Column("pair", INT64, primary_key=True, autoincrement=False),
     Column("side", String, primary_key=True),  # the side to read, or empty

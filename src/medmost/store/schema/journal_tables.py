@@ -105,14 +105,14 @@ erased_mark = Table(
 )
 
 consent_mark = Table(
-    "consent_mark",  # see store.records.ended_consents
+    "consent_mark",  # see store.records.consents.ended_consents
     metadata,
     Column("mark", String, primary_key=True),
     Column("at", Float, nullable=False),
 )
 
 erased_record = Table(
-    "erased_record",  # see store.records.erased_records
+    "erased_record",  # see store.records.patients.erased_records
     metadata,
     Column("owner", LargeBinary, nullable=False),
     Column("body", LargeBinary, nullable=False),  # the encrypted kind, side and ID of a record
@@ -120,7 +120,7 @@ erased_record = Table(
 )
 
 pending_read = Table(
-    "pending_read",  # see store.records.pending_reads
+    "pending_read",  # see store.records.reads.pending_reads
     metadata,
     Column("side", String, nullable=False),
     Column("kind", String, nullable=False),

@@ -153,7 +153,7 @@ number_history = Table(
 )
 
 number_assignment = Table(
-    "number_assignment",  # see `domain.attribution.Assignment`
+    "number_assignment",  # see `domain.patients.attribution.Assignment`
     metadata,
     Column("id", INT64, primary_key=True),
     Column("pair", INT64, nullable=False),
@@ -183,7 +183,7 @@ person_policy = Table(
     metadata,
     Column("pair", INT64, nullable=False),  # pair ID of a policy
     Column("other", INT64, nullable=False),  # another policy, which was linked when the two were compared
-    Column("state", String, nullable=False),  # store.records.patients.Relation
+    Column("state", String, nullable=False),  # store.records.patients.patients.Relation
     PrimaryKeyConstraint("pair", "other"),
     Index("person_policy_other", "other"),
     Index("person_policy_reused", "pair", **where("state = 'reused'")),
@@ -206,7 +206,7 @@ delivery = Table(
     Column("correlation", String, nullable=False, default=""),
     Column("relayed_until", Float),  # the reference is assumed to be in the broker until then
     Column("let_through", String, nullable=False, server_default=""),  # see store.controls.held_changes
-    Column("triggers", String, nullable=False, server_default=""),  # see sync.pairs.delivery_labels
+    Column("triggers", String, nullable=False, server_default=""),  # see sync.pairs.outbox.delivery_labels
     Column("clinic", String, nullable=False, server_default=""),  # for triggers and citizens' requests
     Column("replaces_copy", INT64, nullable=False, server_default="0"),
     Column("keeps_failing", INT64, nullable=False, server_default="0"),
@@ -224,7 +224,7 @@ delivery = Table(
 )
 
 unknown_key = Table(
-    "unknown_key",  # see store.records.unknown_keys
+    "unknown_key",  # see store.records.indexes.unknown_keys
     metadata,
     Column("system", String, nullable=False),
     Column("kind", String, nullable=False),

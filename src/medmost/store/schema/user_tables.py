@@ -18,9 +18,9 @@ link = Table(
     Column("revoked_at", Float),
     # The policy that the consent was given for. 0: not read yet. NULL: the link awaits its first review.
     Column("policy_pair", INT64),
-    Column("suspension", String, nullable=False, server_default=""),  # domain.consent.Suspension
+    Column("suspension", String, nullable=False, server_default=""),  # domain.consents.consent.Suspension
     Column("age_limited", INT64, nullable=False, server_default="0"),  # 1: for a minor or a limited term
-    # The scope of an online consent (see domain.consent_scope). NULL for a consent on paper.
+    # The scope of an online consent (see domain.consents.consent_scope). NULL for a consent on paper.
     Column("recipients", String),
     Column("receipt", String),  # hash of the terms that applied when the consent was withdrawn
     # 1: the patient may have records whose bodies have not been read since the link was created or changed.
@@ -134,7 +134,7 @@ policy_check = Table(
     Column("request", String),  # local ID of the request that awaits a response
     Column("token", String),  # ID under which ФЕРЗЛ stores the response
     Column("answered_at", Float),
-    Column("finding", String, nullable=False, server_default=""),  # domain.insurance.RegisterFinding
+    Column("finding", String, nullable=False, server_default=""),  # domain.patients.insurance.RegisterFinding
     Column("digest", String),  # keyed digest of the response
     Column("since", Float),  # when the response last changed
     Column("told_at", Float),  # when an operator was notified

@@ -5,7 +5,7 @@ from sqlalchemy import Column, Float, Index, String, Table
 from medmost.store.schema.columns import INT64, metadata
 
 pair_suspicion = Table(
-    "pair_suspicion",  # see store.records.suspicions
+    "pair_suspicion",  # see store.records.indexes.suspicions
     metadata,
     Column("pair", INT64, primary_key=True, autoincrement=False),
     Column("kind", String, nullable=False),
@@ -16,7 +16,7 @@ pair_suspicion = Table(
 )
 
 upcoming_appointment = Table(
-    "upcoming_appointment",  # see store.records.upcoming
+    "upcoming_appointment",  # see store.records.appointments.upcoming
     metadata,
     Column("pair", INT64, primary_key=True, autoincrement=False),
     Column("kind", String, nullable=False),

@@ -26,7 +26,7 @@ record_gap = Table(
 )
 
 result_sentence = Table(
-    "result_sentence",  # see `store.records.sentences`
+    "result_sentence",  # see `store.records.indexes.sentences`
     metadata,
     Column("pair", INT64, primary_key=True, autoincrement=False),
     Column("sentence", String, primary_key=True),
@@ -47,7 +47,7 @@ repeated_sentence = Table(
 )
 
 record_clinic = Table(
-    "record_clinic",  # see `sync.pairs.clinics`
+    "record_clinic",  # see `sync.pairs.indexes.clinics`
     metadata,
     Column("pair", INT64, primary_key=True, autoincrement=False),
     Column("organization", String, nullable=False),  # OID
@@ -55,7 +55,7 @@ record_clinic = Table(
 )
 
 pair_cause = Table(
-    "pair_cause",  # see `store.records.causes.PairCause`
+    "pair_cause",  # see `store.records.indexes.causes.PairCause`
     metadata,
     Column("pair", INT64, primary_key=True, autoincrement=False),
     Column("kind", String, nullable=False),
@@ -139,7 +139,7 @@ task_note_patient = Table(
 )
 
 missing_value = Table(
-    "missing_value",  # see `store.records.missing_values.MissingValue`
+    "missing_value",  # see `store.records.indexes.missing_values.MissingValue`
     metadata,
     Column("pair", INT64, primary_key=True, autoincrement=False),
     Column("side", String, primary_key=True),

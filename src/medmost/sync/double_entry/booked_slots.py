@@ -12,10 +12,12 @@ from medmost.domain.rollout.double_entry import organization
 from medmost.domain.states import Presence
 from medmost.domain.wait_reasons import WaitReason
 from medmost.store.controls import comparisons
-from medmost.store.records import cursors, deliveries, pairs
+from medmost.store.records import pairs
+from medmost.store.records.outbox import deliveries
 from medmost.store.records.pairs import PairRow
+from medmost.store.records.reads import cursors
 from medmost.store.transaction import Transaction
-from medmost.sync.pairs.trial_holds import is_on_trial
+from medmost.sync.pairs.outbox.trial_holds import is_on_trial
 from medmost.sync.pairs.working_set import WorkingSet
 
 SLOT: Final = "slot"

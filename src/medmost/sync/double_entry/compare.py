@@ -15,8 +15,8 @@ from medmost.store.controls.trials import Trial
 from medmost.store.records.pairs import PairRow
 from medmost.sync.double_entry.expected_write import close, compare_entry, invalid_field_names
 from medmost.sync.double_entry.false_matches import undo_false_match
-from medmost.sync.pairs.first_copies import has_had_copy, is_disconnected
-from medmost.sync.pairs.forwarded_bookings import is_reported_elsewhere
+from medmost.sync.pairs.appointments.forwarded_bookings import is_reported_elsewhere
+from medmost.sync.pairs.organizations.first_copies import has_had_copy, is_disconnected
 from medmost.sync.pairs.planning import plan_pair
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.sync.pairs.working_set import WorkingSet

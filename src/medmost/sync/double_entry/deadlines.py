@@ -10,8 +10,8 @@ from medmost.domain.rollout.double_entry import MIN_SIMILARITY, RECORD
 from medmost.store.controls import comparisons
 from medmost.store.controls.comparisons import VOID, EntryComparison
 from medmost.store.history import journal
-from medmost.store.records import cursors
 from medmost.store.records.pairs import PairRow
+from medmost.store.records.reads import cursors
 from medmost.store.transaction import Transaction
 from medmost.sync.double_entry.compare import is_exempt
 from medmost.sync.double_entry.expected_write import ComparedEntry, close, compare_entry, compare_values

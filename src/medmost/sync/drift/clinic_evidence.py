@@ -6,10 +6,10 @@ An empty OID means that the records of all clinics count, as they do for records
 from collections.abc import Iterable
 
 from medmost.domain.record import FieldKey, Pair, Side
-from medmost.store.records import clinics as record_clinics
-from medmost.store.records.clinics import CLINIC_FIELD
+from medmost.store.records.indexes import clinics as record_clinics
+from medmost.store.records.indexes.clinics import CLINIC_FIELD
 from medmost.sync.pairs.context import Context, MappedObservation
-from medmost.sync.pairs.owning_clinics import has_clinics, owning_clinic
+from medmost.sync.pairs.organizations.owning_clinics import has_clinics, owning_clinic
 from medmost.sync.pairs.working_set import WorkingSet
 
 

@@ -19,15 +19,17 @@ from medmost.mapping.language import FieldRule, RowField
 from medmost.store.controls import drift, hold_scopes
 from medmost.store.controls.drift import DriftRow
 from medmost.store.controls.hold_scopes import EVERY_CLINIC, HoldScope
-from medmost.store.records import missing_values, pairs, rechecks
+from medmost.store.records import pairs
+from medmost.store.records.indexes import missing_values
 from medmost.store.records.pairs import PairRow
+from medmost.store.records.reads import rechecks
 from medmost.store.transaction import Transaction
 from medmost.sync.commit import finish
 from medmost.sync.drift import held_releases, labels
 from medmost.sync.drift.hold_scopes import extend_scope, start_scope
 from medmost.sync.drift.learned_schemas import load_profile
 from medmost.sync.pairs.context import Context, MappedObservation
-from medmost.sync.pairs.owning_clinics import owning_clinic
+from medmost.sync.pairs.organizations.owning_clinics import owning_clinic
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.schema_profiles import SideKind
 from medmost.sync.pairs.unit_of_work import UnitOfWork

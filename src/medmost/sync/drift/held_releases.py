@@ -14,7 +14,8 @@ from medmost.domain.wait_reasons import WaitReason
 from medmost.store import settings
 from medmost.store.history import journal
 from medmost.store.history.journal import JournalPosition
-from medmost.store.records import conflicts, pair_queries, wakeups
+from medmost.store.records import conflicts, pair_queries
+from medmost.store.records.outbox import wakeups
 from medmost.store.transaction import Transaction
 from medmost.sync.commit import finish
 from medmost.sync.pairs.context import Context

@@ -13,7 +13,7 @@ from medmost.store.controls import drift, hold_scopes
 from medmost.store.controls.hold_scopes import HoldScope
 from medmost.store.records import pairs
 from medmost.sync.drift.clinic_evidence import is_by_clinic
-from medmost.sync.pairs.owning_clinics import owning_clinic
+from medmost.sync.pairs.organizations.owning_clinics import owning_clinic
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 

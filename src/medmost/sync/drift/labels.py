@@ -11,10 +11,10 @@ from medmost.domain.wait_reasons import WaitReason
 from medmost.mapping.drift.classify import MIN_RUN
 from medmost.mapping.restrictions import label_fields, withholds
 from medmost.store.controls import drift
-from medmost.store.records import wakeups
+from medmost.store.records.outbox import wakeups
 from medmost.sync.drift.lost_values import LostValue
 from medmost.sync.pairs.context import Context
-from medmost.sync.pairs.owning_clinics import owning_clinic
+from medmost.sync.pairs.organizations.owning_clinics import owning_clinic
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.sync.pairs.working_set import WorkingSet
 

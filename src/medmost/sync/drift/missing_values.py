@@ -7,15 +7,15 @@ A record retains such a value until another record of its clinic shows that the 
 from collections import Counter
 from typing import Final
 
-from medmost.domain.identity import ATTRIBUTES
-from medmost.domain.marks import RESULT, TITLE
+from medmost.domain.patients.identity import ATTRIBUTES
 from medmost.domain.record import FieldKey, Retained, Side
+from medmost.domain.results.marks import RESULT, TITLE
 from medmost.domain.states import ABSENT, Missing
 from medmost.mapping.drift.classify import EXPECTED, LEARNED, MIN_RUN, source_paths
 from medmost.mapping.drift.cleared_fields import ClearedCounts
 from medmost.mapping.drift.lost_values import ROWS, Loss, lost_member, mapped_paths
 from medmost.store.controls import drift
-from medmost.store.records import missing_values
+from medmost.store.records.indexes import missing_values
 from medmost.store.records.pairs import PairRow
 from medmost.sync.drift import labels
 from medmost.sync.drift.clinic_evidence import clinic_of_pair, clinics_by_pair

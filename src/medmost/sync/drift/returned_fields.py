@@ -6,12 +6,13 @@ from medmost.mapping.drift.lost_values import ROWS, lost_member, value_at
 from medmost.mapping.language import FieldRule
 from medmost.store.controls import drift
 from medmost.store.controls.drift import DriftRow
-from medmost.store.records import missing_values, pairs
+from medmost.store.records import pairs
+from medmost.store.records.indexes import missing_values
 from medmost.sync.drift.clinic_evidence import clinic_of_read, clinics_by_pair
 from medmost.sync.drift.held_fields import release_fields
 from medmost.sync.drift.lost_values import clinics_with_value, field_rule, has_moved_value, previous_state
 from medmost.sync.pairs.context import MappedObservation
-from medmost.sync.pairs.owning_clinics import owning_clinic
+from medmost.sync.pairs.organizations.owning_clinics import owning_clinic
 from medmost.sync.pairs.schema_profiles import Evidence, SideKind
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 

@@ -10,7 +10,8 @@ import structlog
 from medmost import failures
 from medmost.domain.errors import Unusable
 from medmost.store.leader import Leaders
-from medmost.store.records import links, pairs
+from medmost.store.records import pairs
+from medmost.store.records.consents import links
 from medmost.sync.inbound.poll import Poller
 from medmost.sync.rereads.patient_links import read_unread_links
 

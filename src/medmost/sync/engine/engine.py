@@ -26,7 +26,9 @@ from medmost.store.database import Database, timed_read
 from medmost.store.history import stale_lists
 from medmost.store.leader import Leaders, Leadership, SoleProcess
 from medmost.store.poll_leases import PollLeases
-from medmost.store.records import cursors, deliveries, pairs, wakeups
+from medmost.store.records import pairs
+from medmost.store.records.outbox import deliveries, wakeups
+from medmost.store.records.reads import cursors
 from medmost.store.retention import DAY
 from medmost.store.timeouts import TimeoutGuard
 from medmost.store.transaction import Transaction

@@ -7,7 +7,7 @@ names no patient.
 from collections.abc import Collection, Iterable
 from typing import NamedTuple
 
-from medmost.domain.erasure import (
+from medmost.domain.patients.erasure import (
     has_wrong_copy,
     is_upcoming_visit,
     needs_operator,
@@ -18,12 +18,13 @@ from medmost.domain.record import BOTH, ErasedCopy, RegistryEntry, Side
 from medmost.domain.states import DocumentState
 from medmost.store import erasure
 from medmost.store.channels import documents
-from medmost.store.records import clinics, pairs, refs
+from medmost.store.records import pairs, refs
+from medmost.store.records.indexes import clinics
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction, lock_exclusive
-from medmost.sync.pairs.clinics import clinic_of
 from medmost.sync.pairs.context import Context
-from medmost.sync.pairs.erased_pairs import check_later
+from medmost.sync.pairs.indexes.clinics import clinic_of
+from medmost.sync.pairs.patients.erased_pairs import check_later
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 

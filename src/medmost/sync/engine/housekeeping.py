@@ -12,7 +12,9 @@ from medmost.store.controls import drift, task_notes
 from medmost.store.database import Database
 from medmost.store.history import clinic_activity, journal, monthly_counts
 from medmost.store.leader import Leader, Leadership
-from medmost.store.records import deliveries, pairs, slot_log
+from medmost.store.records import pairs
+from medmost.store.records.appointments import slot_log
+from medmost.store.records.outbox import deliveries
 from medmost.store.retention import DAY
 from medmost.store.timeouts import TimeoutGuard
 from medmost.store.transaction import Transaction

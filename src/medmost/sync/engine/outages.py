@@ -19,7 +19,7 @@ from medmost.queue.embedded import Wakeup
 from medmost.store.controls import trials
 from medmost.store.database import Database
 from medmost.store.history import events, incidents
-from medmost.store.records import wakeups
+from medmost.store.records.outbox import wakeups
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context
 from medmost.systems.channels import EXCHANGE_CHANNELS

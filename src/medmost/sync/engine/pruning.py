@@ -7,8 +7,9 @@ from medmost.domain.record import BOTH
 from medmost.domain.states import PairState
 from medmost.store import settings
 from medmost.store.history import journal
-from medmost.store.records import cursors, horizon, pairs
+from medmost.store.records import horizon, pairs
 from medmost.store.records.pairs import PairRow
+from medmost.store.records.reads import cursors
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context
 from medmost.systems.channels import EXCHANGE_CHANNELS

@@ -24,7 +24,7 @@ from medmost.store import settings
 from medmost.store.controls import stages as kind_stages
 from medmost.store.leader import Leaders, Leadership
 from medmost.store.poll_leases import PollLeases
-from medmost.store.records import cursors
+from medmost.store.records.reads import cursors
 from medmost.store.transaction import Transaction
 from medmost.sync.inbound.poll import Poller, PollResult
 from medmost.sync.inbound.quick_read import QuickRead

@@ -8,21 +8,22 @@ from collections.abc import Callable, Iterable
 from functools import partial
 from typing import Final, NamedTuple
 
-from medmost.domain.marks import RESULT
-from medmost.domain.read_purposes import READ
+from medmost.domain.reads.read_purposes import READ
 from medmost.domain.record import Pair, Side
+from medmost.domain.results.marks import RESULT
 from medmost.domain.states import PairState
 from medmost.store.channels import documents
 from medmost.store.controls import mapping_versions, result_review
 from medmost.store.database import Database
-from medmost.store.records import pairs, sentences
-from medmost.store.records.clinics import CLINIC_FIELD
+from medmost.store.records import pairs
+from medmost.store.records.indexes import sentences
+from medmost.store.records.indexes.clinics import CLINIC_FIELD
 from medmost.store.transaction import Transaction
 from medmost.sync.commit import finish
 from medmost.sync.pairs.context import Context
-from medmost.sync.pairs.kept_copies import sentence_digests, sentence_ids
-from medmost.sync.pairs.owning_clinics import owning_clinic
+from medmost.sync.pairs.organizations.owning_clinics import owning_clinic
 from medmost.sync.pairs.replan import replan
+from medmost.sync.pairs.results.kept_copies import sentence_digests, sentence_ids
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 
 MIN_REPEATS: Final = 20

@@ -20,7 +20,7 @@ from medmost.store.database import Database
 from medmost.store.history import events as event_log
 from medmost.store.history import incidents, stale_lists
 from medmost.store.history.stale_lists import STALE, StaleList
-from medmost.store.records import cursors
+from medmost.store.records.reads import cursors
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context
 from medmost.systems.http.page_sizes import PageTimeout

@@ -15,7 +15,8 @@ from medmost.store import settings
 from medmost.store.controls import stages
 from medmost.store.database import Database
 from medmost.store.history import events
-from medmost.store.records import deliveries, pairs
+from medmost.store.records import pairs
+from medmost.store.records.outbox import deliveries
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context
 

@@ -1,7 +1,7 @@
 """Attribute records to people, and keep each link with the person who consented.
 
-`sync.commit` applies these rules to the changes of every unit of work. `sync.pairs.owners` derives from the
-recorded facts which records may be written (rule: record-has-owner).
+`sync.commit` applies these rules to the changes of every unit of work. `sync.pairs.patients.owners` derives
+from the recorded facts which records may be written (rule: record-has-owner).
 
 - `history`, `first_assignments`, `erased`: record who held each policy number and when.
 - `filing`: record when a record received its number.

@@ -5,9 +5,9 @@ from collections.abc import Collection
 from medmost.store.channels import documents
 from medmost.store.controls import comparisons
 from medmost.store.records import pairs
-from medmost.sync.pairs.authorization import is_without_consent
+from medmost.sync.pairs.consents.authorization import is_without_consent
+from medmost.sync.pairs.consents.stored_values import has_values
 from medmost.sync.pairs.replan import replan
-from medmost.sync.pairs.stored_values import has_values
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 
 

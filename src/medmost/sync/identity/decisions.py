@@ -4,8 +4,8 @@ from collections.abc import Iterable
 
 from msgspec.structs import replace
 
-from medmost.domain.attribution import INHERITED, Assignment, is_same, may_be_same, shown
-from medmost.domain.identity import Person
+from medmost.domain.patients.attribution import INHERITED, Assignment, is_same, may_be_same, shown
+from medmost.domain.patients.identity import Person
 from medmost.domain.record import Side
 from medmost.store.records.pairs import PairRow
 from medmost.sync.pairs.working_set import WorkingSet

@@ -9,11 +9,11 @@ from collections.abc import Iterable
 from msgspec.structs import replace
 
 from medmost.crypto.cipher import Cipher
-from medmost.domain.attribution import FIRST_HOLDER, OPEN, Assignment, is_same
-from medmost.domain.identity import Person
+from medmost.domain.patients.attribution import FIRST_HOLDER, OPEN, Assignment, is_same
+from medmost.domain.patients.identity import Person
 from medmost.domain.record import BOTH
-from medmost.store.records import number_assignments, patients
-from medmost.sync.pairs.policy_identity import person_on
+from medmost.store.records.patients import number_assignments, patients
+from medmost.sync.pairs.patients.policy_identity import person_on
 from medmost.sync.pairs.working_set import WorkingSet
 
 

@@ -1,12 +1,12 @@
 """Records when a personal record received its policy number."""
 
-from medmost.domain.attribution import UNKNOWN_START
+from medmost.domain.patients.attribution import UNKNOWN_START
 from medmost.domain.record import Filing, Side
 from medmost.domain.states import Hold, Presence
 from medmost.store.records.pairs import PairRow
 from medmost.sync.pairs.context import MappedObservation
-from medmost.sync.pairs.directory import record_reference
-from medmost.sync.pairs.owners import is_owner_unclear
+from medmost.sync.pairs.organizations.directory import record_reference
+from medmost.sync.pairs.patients.owners import is_owner_unclear
 from medmost.sync.pairs.working_set import WorkingSet
 
 

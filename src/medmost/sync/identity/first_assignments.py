@@ -7,12 +7,20 @@ from collections.abc import Iterator
 from functools import partial
 from typing import NamedTuple
 
-from medmost.domain.attribution import FIRST_HOLDER, OPEN, UNKNOWN_START, Assignment, is_same, may_be_same
-from medmost.domain.identity import Person
+from medmost.domain.patients.attribution import (
+    FIRST_HOLDER,
+    OPEN,
+    UNKNOWN_START,
+    Assignment,
+    is_same,
+    may_be_same,
+)
+from medmost.domain.patients.identity import Person
 from medmost.domain.record import BOTH, Side, SideState
-from medmost.store.records import links, number_history
+from medmost.store.records.consents import links
 from medmost.store.records.pairs import PairRow
-from medmost.sync.pairs.policy_identity import Card, PolicySnapshot, person_on
+from medmost.store.records.patients import number_history
+from medmost.sync.pairs.patients.policy_identity import Card, PolicySnapshot, person_on
 from medmost.sync.pairs.working_set import WorkingSet
 
 

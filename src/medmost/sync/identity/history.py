@@ -8,15 +8,15 @@ from collections.abc import Collection, Iterable, Mapping
 
 from msgspec.structs import replace
 
-from medmost.domain.attribution import UNKNOWN_START, Assignment, is_same, may_be_same
-from medmost.domain.identity import Person, completed, name_key
+from medmost.domain.patients.attribution import UNKNOWN_START, Assignment, is_same, may_be_same
+from medmost.domain.patients.identity import Person, completed, name_key
 from medmost.domain.record import POLICY, Side
 from medmost.domain.states import Presence
-from medmost.store.records import number_history, patients
-from medmost.store.records.links import StoredLink, patient_index
+from medmost.store.records.consents.links import StoredLink, patient_index
 from medmost.store.records.pairs import PairRow
+from medmost.store.records.patients import number_history, patients
 from medmost.sync.identity.first_assignments import first_assignments, number_on, previous_consenter
-from medmost.sync.pairs.policy_identity import Card, PolicySnapshot
+from medmost.sync.pairs.patients.policy_identity import Card, PolicySnapshot
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 
 Changes = Mapping[int, PolicySnapshot | None]

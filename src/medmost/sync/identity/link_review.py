@@ -12,8 +12,8 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from medmost.domain.consent import AGE_SUSPENSIONS, ENDING_SUSPENSIONS, Suspension, age, has_term
-from medmost.domain.identity import (
+from medmost.domain.consents.consent import AGE_SUSPENSIONS, ENDING_SUSPENSIONS, Suspension, age, has_term
+from medmost.domain.patients.identity import (
     Person,
     Same,
     compare_with_consenter,
@@ -23,18 +23,20 @@ from medmost.domain.identity import (
 from medmost.domain.record import POLICY, Side
 from medmost.domain.states import Hold, Presence
 from medmost.store.controls import task_items
-from medmost.store.records import links, pairs, patients
-from medmost.store.records.links import StoredLink
+from medmost.store.records import pairs
+from medmost.store.records.consents import links
+from medmost.store.records.consents.links import StoredLink
 from medmost.store.records.pairs import PairRow
+from medmost.store.records.patients import patients
 from medmost.store.transaction import Transaction
 from medmost.sync.identity import history
 from medmost.sync.identity.consent_end import delete_medical_values
 from medmost.sync.identity.decisions import merge_people
 from medmost.sync.identity.review import protect_erased_patients, review_policies, separate_patients
-from medmost.sync.pairs.authorization import expiry_of
+from medmost.sync.pairs.consents.authorization import expiry_of
 from medmost.sync.pairs.context import Context
-from medmost.sync.pairs.owners import related_numbers
-from medmost.sync.pairs.policy_identity import (
+from medmost.sync.pairs.patients.owners import related_numbers
+from medmost.sync.pairs.patients.policy_identity import (
     PolicySnapshot,
     is_deleted,
     person_at,

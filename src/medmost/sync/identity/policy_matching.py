@@ -3,8 +3,8 @@
 from collections.abc import Iterable
 from typing import Final
 
-from medmost.domain.consent import Suspension
-from medmost.domain.identity import (
+from medmost.domain.consents.consent import Suspension
+from medmost.domain.patients.identity import (
     IdentityVerdict,
     name_and_birth,
     person_of,
@@ -13,8 +13,10 @@ from medmost.domain.identity import (
 )
 from medmost.domain.record import BOTH, POLICY, Fields, Side
 from medmost.domain.states import PairState
-from medmost.store.records import counterparts, links, pairs, patients
+from medmost.store.records import counterparts, pairs
+from medmost.store.records.consents import links
 from medmost.store.records.pairs import PairRow
+from medmost.store.records.patients import patients
 from medmost.sync.pairs.replan import identifying_fields, replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.sync.pairs.working_set import WorkingSet

@@ -13,7 +13,7 @@ from medmost.domain.reasons import DISCARD_CODE, Reason, review_reason
 from medmost.domain.record import BOTH, Pair, Rejection, Side
 from medmost.domain.states import Hold, Missing, Presence
 from medmost.store.channels import citizen_reports
-from medmost.store.records.deliveries import Delivery
+from medmost.store.records.outbox.deliveries import Delivery
 from medmost.store.records.pairs import PairRow
 from medmost.sync.identity import decisions
 from medmost.sync.pairs.context import MappedObservation

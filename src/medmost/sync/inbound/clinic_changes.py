@@ -6,8 +6,8 @@ from medmost.domain.record import Side
 from medmost.domain.rollout.double_entry import organization
 from medmost.store.history.clinic_activity import Change
 from medmost.store.records.pairs import PairRow
-from medmost.sync.pairs.clinics import clinic_of
 from medmost.sync.pairs.context import MappedObservation
+from medmost.sync.pairs.indexes.clinics import clinic_of
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 
 MAX_OID_LENGTH: Final = 256

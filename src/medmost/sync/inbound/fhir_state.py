@@ -7,11 +7,13 @@ from typing import Protocol
 from medmost.crypto.cipher import Cipher
 from medmost.domain.reasons import Reason, reasons_of
 from medmost.domain.record import Doc, Observation, Side, StoredVersion
-from medmost.domain.specimen_defects import DefectVocabulary
+from medmost.domain.results.specimen_defects import DefectVocabulary
 from medmost.domain.states import PairState, Presence
 from medmost.store.database import Database
-from medmost.store.records import memberships, pairs, slot_log
+from medmost.store.records import pairs
 from medmost.store.records import refs as record_refs
+from medmost.store.records.appointments import slot_log
+from medmost.store.records.reads import memberships
 from medmost.store.transaction import Transaction
 from medmost.sync.matching.find_pair import is_for_other_patient
 from medmost.sync.pairs.context import Context

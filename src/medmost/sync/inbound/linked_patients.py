@@ -6,7 +6,9 @@ from typing import Final
 from medmost.domain.record import Doc, Side
 from medmost.domain.states import Presence
 from medmost.store.database import Database
-from medmost.store.records import link_queries, links, pair_queries, pairs, patients, refs
+from medmost.store.records import pair_queries, pairs, refs
+from medmost.store.records.consents import link_queries, links
+from medmost.store.records.patients import patients
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context
 from medmost.systems.adapter.patients import Patient, PatientBatch

@@ -24,7 +24,7 @@ from medmost.sync.matching.restored_records import detach, entered_again
 from medmost.sync.pairs.context import Context, MappedObservation
 from medmost.sync.pairs.planning import plan_pair
 from medmost.sync.pairs.replan import replan
-from medmost.sync.pairs.rewording import corrects_participants, has_other_findings
+from medmost.sync.pairs.results.rewording import corrects_participants, has_other_findings
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 
 

@@ -1,13 +1,14 @@
 """Detect the return of a version that the clinic had replaced (rule: replaced-stays-replaced)."""
 
-from medmost.domain import rereads
+from medmost.domain.reads import rereads
+from medmost.domain.reads.rereads import Verdict
+from medmost.domain.reads.restores import compare_times, has_gone_back
 from medmost.domain.record import Pair, Side
-from medmost.domain.rereads import Verdict
-from medmost.domain.restores import compare_times, has_gone_back
 from medmost.domain.states import Loss
 from medmost.store import settings
 from medmost.store.controls import safety_stops
-from medmost.store.records import pairs, suspicions
+from medmost.store.records import pairs
+from medmost.store.records.indexes import suspicions
 from medmost.store.records.pairs import PairRow
 from medmost.sync.inbound.revisions import Assessment, assess
 from medmost.sync.matching.find_pair import is_for_other_patient

@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from medmost.domain.rereads import MAX_WAIT_SECONDS
+from medmost.domain.reads.rereads import MAX_WAIT_SECONDS
 from medmost.store import settings
 from medmost.store.transaction import Transaction
 from medmost.systems.contract import Cursor

@@ -5,19 +5,20 @@ from typing import Final
 from msgspec.structs import replace
 
 from medmost.domain.appointments.table import UnlinkedBookings
-from medmost.domain.attribution import OPEN
 from medmost.domain.horizon import starts_at
+from medmost.domain.patients.attribution import OPEN
 from medmost.domain.record import Side
-from medmost.domain.requests import REQUEST, progress_in, progress_of
+from medmost.domain.requests.progress import REQUEST, progress_in, progress_of
 from medmost.domain.retractions import was_synchronized
 from medmost.domain.states import Presence
 from medmost.domain.summaries import summary_of
 from medmost.store.controls import stages
-from medmost.store.records import cursors, patients
 from medmost.store.records.pairs import PairRow
+from medmost.store.records.patients import patients
+from medmost.store.records.reads import cursors
 from medmost.sync.pairs.context import MappedObservation
-from medmost.sync.pairs.erased_pairs import is_erased
-from medmost.sync.pairs.rewording import summary_of_read
+from medmost.sync.pairs.patients.erased_pairs import is_erased
+from medmost.sync.pairs.results.rewording import summary_of_read
 from medmost.sync.pairs.working_set import WorkingSet
 
 MAX_AGE_AT_FIRST_READ_SECONDS: Final = 3600.0

@@ -18,13 +18,13 @@ import structlog
 from standardwebhooks import Webhook, WebhookVerificationError
 
 from medmost import failures
-from medmost.domain.read_purposes import WEBHOOK
+from medmost.domain.reads.read_purposes import WEBHOOK
 from medmost.domain.record import Observation
 from medmost.queue.embedded import Wakeup
 from medmost.store.database import Database
 from medmost.store.history import lost_webhooks
-from medmost.store.records import inbox
 from medmost.store.records import refs as record_refs
+from medmost.store.records.reads import inbox
 from medmost.store.transaction import Transaction
 from medmost.sync.inbound.failed_records import IsolatedIngest
 from medmost.sync.inbound.ingest import IngestResult, delivery_topics, ingest_mapped

@@ -2,13 +2,15 @@
 
 from collections.abc import Iterable
 
-from medmost.domain.attribution import OPEN, UNKNOWN_START
 from medmost.domain.horizon import starts_at
-from medmost.domain.identity import person_of
+from medmost.domain.patients.attribution import OPEN, UNKNOWN_START
+from medmost.domain.patients.identity import person_of
 from medmost.domain.record import Side
 from medmost.store import erasure
-from medmost.store.records import counterparts, erased_records, links, number_assignments, patients
-from medmost.store.records.erased_records import ErasedRecordId
+from medmost.store.records import counterparts
+from medmost.store.records.consents import links
+from medmost.store.records.patients import erased_records, number_assignments, patients
+from medmost.store.records.patients.erased_records import ErasedRecordId
 from medmost.sync.identity.erased import is_of_other_erased_patient
 from medmost.sync.pairs.context import MappedObservation
 from medmost.sync.pairs.unit_of_work import UnitOfWork

@@ -3,15 +3,15 @@
 from datetime import datetime
 from typing import Final
 
-from medmost.domain.consent import AGE_SUSPENSIONS
+from medmost.domain.consents.consent import AGE_SUSPENSIONS
 from medmost.domain.values.moscow_time import MOSCOW
 from medmost.store import settings
-from medmost.store.records import links
+from medmost.store.records.consents import links
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.commit import finish, review_links
 from medmost.sync.identity.link_review import LinkReview, load_active
-from medmost.sync.pairs.authorization import expiry_of
+from medmost.sync.pairs.consents.authorization import expiry_of
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 

@@ -6,13 +6,15 @@ the records of both policies are synchronized.
 
 from typing import Final
 
-from medmost.domain.identity import (
+from medmost.domain.patients.identity import (
     person_of,
 )
 from medmost.domain.record import POLICY
 from medmost.store import settings
-from medmost.store.records import links, pairs, patients
+from medmost.store.records import pairs
+from medmost.store.records.consents import links
 from medmost.store.records.pairs import PairRow
+from medmost.store.records.patients import patients
 from medmost.store.transaction import Transaction
 from medmost.sync.commit import compare_policies, finish, review_links
 from medmost.sync.identity.policy_matching import (

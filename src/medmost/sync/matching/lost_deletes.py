@@ -11,7 +11,7 @@ from medmost.domain.kinds import Kind
 from medmost.domain.record import Side
 from medmost.domain.states import Presence
 from medmost.store import rollback
-from medmost.store.records import deliveries
+from medmost.store.records.outbox import deliveries
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context

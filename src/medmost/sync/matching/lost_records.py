@@ -6,9 +6,9 @@ version. Only the time of the backup, which an operator states, tells these apar
 
 from enum import Enum, auto
 
-from medmost.domain.reassignment import same_key_except_patient
+from medmost.domain.patients.reassignment import same_key_except_patient
+from medmost.domain.reads.restores import was_entered_since
 from medmost.domain.record import Side
-from medmost.domain.restores import was_entered_since
 from medmost.domain.states import Hold, Presence
 from medmost.store.records import refs
 from medmost.store.records.pairs import PairRow

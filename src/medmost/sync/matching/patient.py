@@ -1,12 +1,13 @@
 """Verify that a record belongs to the patient of its pair.
 
 Each pair is encrypted for one patient, and data that refers to another patient is an incident. When two
-policy records are first matched, `domain.identity` must confirm that they describe the same person. If a
-known record refers to a different patient, for example because of a faulty portal cache, the pair is
+policy records are first matched, `domain.patients.identity` must confirm that they describe the same person.
+If a known record refers to a different patient, for example because of a faulty portal cache, the pair is
 quarantined and the record is neither stored nor sent (rule: patient-stays).
 """
 
-from medmost.domain.identity import (
+from medmost.domain.kinds import Kind
+from medmost.domain.patients.identity import (
     ATTRIBUTES,
     compare_with_consenter,
     has_other_policy,
@@ -15,18 +16,17 @@ from medmost.domain.identity import (
     person_of,
     same_person,
 )
-from medmost.domain.kinds import Kind
+from medmost.domain.reads.restores import compare_times
 from medmost.domain.record import BOTH, OTHER_ONCE, Doc, Fields, Reading, Side
-from medmost.domain.restores import compare_times
 from medmost.domain.states import Hold, Presence
 from medmost.store import settings
-from medmost.store.records import links
+from medmost.store.records.consents import links
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.commit import finish
 from medmost.sync.pairs.context import Context, MappedObservation
-from medmost.sync.pairs.owners import number_at
-from medmost.sync.pairs.policy_identity import Card
+from medmost.sync.pairs.patients.owners import number_at
+from medmost.sync.pairs.patients.policy_identity import Card
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 

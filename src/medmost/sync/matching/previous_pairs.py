@@ -8,14 +8,15 @@ from collections.abc import Collection
 
 from medmost.domain.record import BOTH, Side, SideState
 from medmost.domain.states import Hold, Presence
-from medmost.store.records import counterparts, pending_reads
+from medmost.store.records import counterparts
 from medmost.store.records.counterparts import Counterpart
 from medmost.store.records.pairs import PairRow
+from medmost.store.records.reads import pending_reads
 from medmost.sync.matching.erased_patients import block_if_erased
 from medmost.sync.matching.find_pair import is_for_other_patient
 from medmost.sync.matching.reassignment import reassign_record, separate_copy
 from medmost.sync.pairs.context import MappedObservation
-from medmost.sync.pairs.erased_pairs import is_erased
+from medmost.sync.pairs.patients.erased_pairs import is_erased
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 

@@ -11,17 +11,17 @@ the copy, and a repair does one of three things:
 from typing import Final, NamedTuple
 
 from medmost.domain.pairing import reset_side
+from medmost.domain.reads.restores import compare_times
 from medmost.domain.reasons import BLOCKING, WRONG_COPY, Reason, reasons_of
 from medmost.domain.record import BOTH, Fields, Observation, Side, SideState
-from medmost.domain.restores import compare_times
 from medmost.domain.states import Hold, Presence
 from medmost.domain.summaries import filled_details
 from medmost.store.records.pairs import PairRow
 from medmost.sync.matching.find_pair import is_for_other_patient
-from medmost.sync.pairs.authorization import visibility_of
+from medmost.sync.pairs.consents.authorization import visibility_of
+from medmost.sync.pairs.consents.stored_values import was_refiled
 from medmost.sync.pairs.context import MappedObservation
 from medmost.sync.pairs.replan import merge_halves, replan
-from medmost.sync.pairs.stored_values import was_refiled
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.sync.pairs.working_set import WorkingSet
 

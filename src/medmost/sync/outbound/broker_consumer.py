@@ -18,8 +18,8 @@ from medmost.domain.traffic.rate_limits import OUTAGE
 from medmost.queue.contract import Batch, Consumer, Queue
 from medmost.queue.embedded import Wakeup
 from medmost.sleep import sleep_unless_stopped
-from medmost.store.records import broker_marks
-from medmost.store.records.deliveries import Delivery
+from medmost.store.records.outbox import broker_marks
+from medmost.store.records.outbox.deliveries import Delivery
 from medmost.store.transaction import Transaction
 from medmost.sync.outbound.claim import Candidate, ClaimByPairIds, DeliverySelector
 from medmost.sync.pairs.context import Context

@@ -20,7 +20,7 @@ from medmost.queue.embedded import Wakeup
 from medmost.sleep import sleep_unless_stopped
 from medmost.store.controls import stages
 from medmost.store.database import Database
-from medmost.store.records import broker_marks, deliveries
+from medmost.store.records.outbox import broker_marks, deliveries
 from medmost.store.timeouts import TimeoutGuard
 from medmost.store.transaction import Transaction
 from medmost.sync.outbound.broker_consumer import MIN_RECONNECT_SECONDS

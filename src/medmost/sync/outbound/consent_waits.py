@@ -5,15 +5,15 @@ Only a first copy waits. A copy that the recipient already has is still correcte
 
 from functools import partial
 
-from medmost.domain.consent_scope import Scope
+from medmost.domain.consents.consent_scope import Scope
 from medmost.domain.record import Pair, Side
 from medmost.domain.wait_reasons import WaitReason
 from medmost.store.channels import documents
-from medmost.store.records import deliveries, wakeups
+from medmost.store.records.outbox import deliveries, wakeups
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context
-from medmost.sync.pairs.first_copies import has_had_copy, replaces_copied_record
+from medmost.sync.pairs.organizations.first_copies import has_had_copy, replaces_copied_record
 from medmost.sync.pairs.working_set import WorkingSet
 
 

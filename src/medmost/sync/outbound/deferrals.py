@@ -1,22 +1,22 @@
 """Return a claimed delivery to the outbox if its write cannot be sent yet."""
 
 from medmost.domain.merge import PlannedWrite
+from medmost.domain.reads.rereads import MAX_WAIT_SECONDS
 from medmost.domain.record import Side
-from medmost.domain.rereads import MAX_WAIT_SECONDS
 from medmost.domain.states import DeliveryState, Presence
 from medmost.domain.wait_reasons import WaitReason
 from medmost.store.channels import documents
 from medmost.store.controls.held_changes import DELETES
-from medmost.store.records.deliveries import Delivery
+from medmost.store.records.outbox.deliveries import Delivery
 from medmost.store.records.pairs import PairRow
 from medmost.sync.drift.held_fields import must_wait
 from medmost.sync.drift.labels import missing_labels
 from medmost.sync.outbound.consent_waits import wait_for_consent
 from medmost.sync.outbound.first_polls import FirstPolls
-from medmost.sync.pairs.disclosures import awaits_note_review, lacks_order_names
-from medmost.sync.pairs.owners import blocking_policy
+from medmost.sync.pairs.patients.owners import blocking_policy
 from medmost.sync.pairs.planning import Plan, plan_pair
 from medmost.sync.pairs.replan import replan
+from medmost.sync.pairs.results.disclosures import awaits_note_review, lacks_order_names
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.sync.pairs.working_set import WorkingSet
 

@@ -19,7 +19,8 @@ from medmost.domain.traffic.bulkheads import SlotsSnapshot
 from medmost.domain.traffic.priorities import Priority, Rotation
 from medmost.queue.embedded import Wakeup
 from medmost.store.database import Database
-from medmost.store.records import deliveries, pairs, refs
+from medmost.store.records import pairs, refs
+from medmost.store.records.outbox import deliveries
 from medmost.store.timeouts import TimeoutGuard
 from medmost.store.transaction import Transaction
 from medmost.sync.drift.schema_check import SchemaCheck

@@ -10,7 +10,7 @@ from medmost.domain.placeholders import RECORD_FAILED
 from medmost.domain.record import Side
 from medmost.store.database import Database
 from medmost.store.history import events, journal
-from medmost.store.records import deliveries
+from medmost.store.records.outbox import deliveries
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context
 

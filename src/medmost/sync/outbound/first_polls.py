@@ -7,15 +7,15 @@ changed or deleted in the lost period (rule: resume-from-cursors).
 
 from functools import cached_property
 
-from medmost.domain.marks import RESULT
-from medmost.domain.reassignment import side_to_delete
+from medmost.domain.patients.reassignment import side_to_delete
 from medmost.domain.record import BOTH, POLICY, Pair, Side
+from medmost.domain.results.marks import RESULT
 from medmost.domain.states import Hold, Presence
 from medmost.store import settings
 from medmost.store.controls import mapping_versions
 from medmost.store.history import incidents
-from medmost.store.records import cursors, pending_reads
 from medmost.store.records.pairs import PairRow
+from medmost.store.records.reads import cursors, pending_reads
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 
 CATCH_UP_SECONDS = 60.0  # after this time, an unreachable clinic no longer delays the rejection of a booking

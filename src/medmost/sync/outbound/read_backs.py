@@ -7,8 +7,8 @@ read or search before a write finds something unexpected. Ordinarily, the record
 import msgspec
 
 from medmost.domain import pairing
+from medmost.domain.reads.rereads import Verdict, next_wait
 from medmost.domain.record import Observation, Side
-from medmost.domain.rereads import Verdict, next_wait
 from medmost.domain.states import Hold, Presence
 from medmost.domain.traffic.rate_limits import MAX_FAST_RETRIES, retry_delay
 from medmost.domain.wait_reasons import WaitReason
@@ -22,9 +22,9 @@ from medmost.sync.outbound import late_requests
 from medmost.sync.outbound.attempt import Attempt
 from medmost.sync.outbound.retraction_results import fail_retraction, store_notice
 from medmost.sync.outbound.write_errors import MAX_DUPLICATE_KEY_ATTEMPTS
+from medmost.sync.pairs.appointments.portal_bookings import is_other_visits_copy
 from medmost.sync.pairs.context import MappedObservation
 from medmost.sync.pairs.planning import plan_pair
-from medmost.sync.pairs.portal_bookings import is_other_visits_copy
 from medmost.sync.pairs.replan import replan
 from medmost.sync.waits import slot_waits
 from medmost.sync.waits.postpone import (

@@ -10,7 +10,7 @@ from medmost.domain.record import Sent
 from medmost.domain.states import Hold, Presence
 from medmost.sync.inbound.single_record import ingest_record
 from medmost.sync.outbound.attempt import Attempt, is_wrong_patient
-from medmost.sync.pairs.authorization import visibility_of
+from medmost.sync.pairs.consents.authorization import visibility_of
 from medmost.sync.pairs.context import MappedObservation
 from medmost.sync.pairs.planning import plan_pair
 from medmost.sync.waits import swaps

@@ -8,8 +8,8 @@ import msgspec
 from medmost import failures
 from medmost.domain.errors import Fatal, MedmostError, Refused, Stale, Transient
 from medmost.domain.placeholders import RECORD_FAILED
+from medmost.domain.reads.restores import compare_times
 from medmost.domain.record import Doc, Observation, Side
-from medmost.domain.restores import compare_times
 from medmost.domain.routes import RouteName
 from medmost.domain.states import SendResult
 from medmost.domain.traffic.priorities import Priority

@@ -19,7 +19,7 @@ from medmost.store import settings
 from medmost.store.controls import stages as kind_stages
 from medmost.store.controls.stages import Stages
 from medmost.store.database import Database
-from medmost.store.records.deliveries import Delivery
+from medmost.store.records.outbox.deliveries import Delivery
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.commit import finish
@@ -27,7 +27,7 @@ from medmost.sync.drift.held_fields import must_wait
 from medmost.sync.outbound.deferrals import wait_for_policy
 from medmost.sync.outbound.send import OutboundRequest
 from medmost.sync.pairs.context import Context
-from medmost.sync.pairs.first_copies import awaits_clinic
+from medmost.sync.pairs.organizations.first_copies import awaits_clinic
 from medmost.sync.pairs.planning import plan_pair
 from medmost.sync.pairs.unit_of_work import UnitOfWork, listed_requests
 from medmost.sync.pairs.working_set import WorkingSet

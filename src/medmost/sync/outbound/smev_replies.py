@@ -14,7 +14,9 @@ from medmost.domain.errors import MedmostError, Refused, Unusable
 from medmost.domain.record import Side
 from medmost.domain.states import DeliveryState, SendResult
 from medmost.store.database import Database
-from medmost.store.records import deliveries, inbox, pairs
+from medmost.store.records import pairs
+from medmost.store.records.outbox import deliveries
+from medmost.store.records.reads import inbox
 from medmost.store.transaction import Transaction
 from medmost.sync.outbound.results import apply_results
 from medmost.sync.outbound.send import OutboundRequest, Outcome
@@ -27,7 +29,7 @@ log = structlog.get_logger()
 KIND: Final = "request"
 POLL_SECONDS: Final = 30.0
 REJECTED_EVENTS: Final = "smev3"
-"""The source name under which `store.records.inbox` stores the IDs of rejected messages."""
+"""The source name under which `store.records.reads.inbox` stores the IDs of rejected messages."""
 
 
 async def rejected_events(database: Database, messages: Sequence[str]) -> set[str]:

@@ -17,7 +17,7 @@ from medmost.domain.wait_reasons import TEMPLATE_ERROR, WaitReason
 from medmost.sync.outbound.attempt import Attempt
 from medmost.sync.outbound.final_rejections import conclude_rejection
 from medmost.sync.outbound.retraction_results import handle_rejected_retraction
-from medmost.sync.pairs.owners import current_number_field
+from medmost.sync.pairs.patients.owners import current_number_field
 from medmost.sync.waits import slot_waits, swaps
 from medmost.sync.waits.optional_parents import omit_unknown_parents
 from medmost.sync.waits.postpone import (

@@ -5,14 +5,14 @@ from typing import Final
 from medmost.domain.horizon import DAY_SECONDS
 from medmost.domain.reasons import BLOCKING, UNLINKED_REQUEST, Reason
 from medmost.domain.record import BOTH, Fields, Pair, Sent, Side
-from medmost.domain.requests import REQUEST, is_unfinished
+from medmost.domain.requests.progress import REQUEST, is_unfinished
 from medmost.domain.states import Presence
-from medmost.store.records import rechecks
 from medmost.store.records.pairs import PairRow
+from medmost.store.records.reads import rechecks
 from medmost.store.transaction import Transaction
-from medmost.sync.pairs.authorization import visibility_of
+from medmost.sync.pairs.appointments.portal_bookings import is_patient_identified
+from medmost.sync.pairs.consents.authorization import visibility_of
 from medmost.sync.pairs.context import Context
-from medmost.sync.pairs.portal_bookings import is_patient_identified
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.sync.pairs.working_set import WorkingSet
 

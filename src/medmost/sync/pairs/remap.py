@@ -14,17 +14,17 @@ from functools import partial
 from typing import NamedTuple
 
 from medmost.domain import pairing
-from medmost.domain.corrections import keeps_wording
 from medmost.domain.kinds import Kind
-from medmost.domain.marks import with_correction
 from medmost.domain.record import BOTH, Fields, Pair, Problem, Reading, Side, SideState
+from medmost.domain.results.corrections import keeps_wording
+from medmost.domain.results.marks import with_correction
 from medmost.domain.states import PairState, Presence
 from medmost.mapping.compiler import KindMapping
 from medmost.mapping.restrictions import withholds
 from medmost.store.controls import drift, mapping_versions
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
-from medmost.sync.pairs.result_marks import ResultMarks
+from medmost.sync.pairs.results.result_marks import ResultMarks
 from medmost.sync.pairs.schema_profiles import SchemaWatch
 
 INVALID_ONLY_SUFFIX = " unfit"

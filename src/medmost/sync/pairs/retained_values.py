@@ -3,8 +3,8 @@
 from medmost.domain.record import FieldKey, Pair, Retained, Side
 from medmost.domain.states import Missing
 from medmost.mapping.drift.lost_values import lost_member
-from medmost.store.records import missing_values
-from medmost.store.records.missing_values import MissingValue
+from medmost.store.records.indexes import missing_values
+from medmost.store.records.indexes.missing_values import MissingValue
 from medmost.sync.pairs.context import MappedObservation
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 

@@ -15,7 +15,7 @@ from medmost.mapping.drift.profile import SchemaLearner
 from medmost.mapping.language import KindRule
 from medmost.store.controls.hold_scopes import HoldScope
 from medmost.store.records.pairs import PairRow
-from medmost.sync.pairs.owning_clinics import owning_clinic
+from medmost.sync.pairs.organizations.owning_clinics import owning_clinic
 
 SideKind = tuple[Side, str]
 """A system and the name of a kind."""

@@ -16,7 +16,10 @@ from medmost.store import settings
 from medmost.store.controls import connection_scans, stages
 from medmost.store.database import Database
 from medmost.store.history import journal
-from medmost.store.records import causes, cursors, deliveries, pair_queries, pairs, refs
+from medmost.store.records import pair_queries, pairs, refs
+from medmost.store.records.indexes import causes
+from medmost.store.records.outbox import deliveries
+from medmost.store.records.reads import cursors
 from medmost.store.transaction import Transaction
 from medmost.sync.commit import finish
 from medmost.sync.pairs.context import Context

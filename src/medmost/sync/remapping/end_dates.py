@@ -3,7 +3,7 @@
 from functools import partial
 from typing import Final
 
-from medmost.domain.consent import moscow_date
+from medmost.domain.consents.consent import moscow_date
 from medmost.domain.record import BOTH, Reading, Side
 from medmost.store import settings
 from medmost.store.database import Database

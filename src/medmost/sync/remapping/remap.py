@@ -17,15 +17,16 @@ from functools import partial
 import msgspec
 import structlog
 
-from medmost.domain.marks import RESULT
-from medmost.domain.read_purposes import READ
+from medmost.domain.reads.read_purposes import READ
+from medmost.domain.results.marks import RESULT
 from medmost.domain.states import PairState
 from medmost.mapping.version import changes_restrictions, encoded, kind_hash, widens
 from medmost.sleep import sleep_unless_stopped
 from medmost.store.controls import mapping_versions
 from medmost.store.controls.mapping_versions import RECHECK_SUFFIX
 from medmost.store.database import Database
-from medmost.store.records import gaps, pairs
+from medmost.store.records import pairs
+from medmost.store.records.indexes import gaps
 from medmost.store.transaction import Transaction
 from medmost.sync.commit import finish
 from medmost.sync.pairs.context import Context

@@ -11,7 +11,7 @@ from medmost.store.controls import stages
 from medmost.store.database import Database
 from medmost.store.history import events, incidents, stale_lists
 from medmost.store.history.stale_lists import ROWS_SKIPPED, UNVERIFIED, StaleList
-from medmost.store.records.passes import load_passes
+from medmost.store.records.reads.passes import load_passes
 from medmost.store.transaction import Transaction
 from medmost.sync.inbound.skipped_entries import has_skipped
 from medmost.sync.pairs.context import Context

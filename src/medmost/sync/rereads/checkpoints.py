@@ -10,7 +10,7 @@ from typing import Final
 
 import msgspec
 
-from medmost.domain.rereads import confirmation_wait
+from medmost.domain.reads.rereads import confirmation_wait
 from medmost.store import settings
 from medmost.store.clock import StoreClock
 from medmost.store.database import Database

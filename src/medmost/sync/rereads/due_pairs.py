@@ -1,18 +1,18 @@
-"""Plan or read the pairs whose time has come (`store.records.rechecks`).
+"""Plan or read the pairs whose time has come (`store.records.reads.rechecks`).
 
 These are slots that have passed, were rejected as taken or belong to a changed schedule, records that wait
 for a policy, closed pairs with an open task and the pairs of erased patients.
 """
 
 from medmost.domain.record import Side
-from medmost.store.records import rechecks
+from medmost.store.records.reads import rechecks
 from medmost.store.transaction import Transaction
 from medmost.sync.commit import finish
-from medmost.sync.pairs import erased_pairs
-from medmost.sync.pairs.availability import index_offers
+from medmost.sync.pairs.appointments.availability import index_offers
+from medmost.sync.pairs.consents.stored_values import TASK_RECHECK_SECONDS, is_kept_for_task
 from medmost.sync.pairs.context import Context
+from medmost.sync.pairs.patients import erased_pairs
 from medmost.sync.pairs.replan import replan
-from medmost.sync.pairs.stored_values import TASK_RECHECK_SECONDS, is_kept_for_task
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 
 

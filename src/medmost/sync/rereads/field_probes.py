@@ -16,8 +16,9 @@ from medmost.mapping.drift.classify import MIN_RUN
 from medmost.mapping.drift.cleared_fields import MIN_CLEARED
 from medmost.store.controls import drift
 from medmost.store.database import Database
-from medmost.store.records import missing_values, pairs
-from medmost.store.records.missing_values import MissingValue
+from medmost.store.records import pairs
+from medmost.store.records.indexes import missing_values
+from medmost.store.records.indexes.missing_values import MissingValue
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction, lock_exclusive
 from medmost.sync.commit import finish

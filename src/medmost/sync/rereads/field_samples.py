@@ -10,9 +10,9 @@ from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.drift.lost_values import shows_field
 from medmost.sync.drift.missing_values import MAX_TRACKED_RECORDS
-from medmost.sync.pairs.clinics import STATES_WITH_VALUES, is_index_complete
 from medmost.sync.pairs.context import Context
-from medmost.sync.pairs.owning_clinics import owning_clinic
+from medmost.sync.pairs.indexes.clinics import STATES_WITH_VALUES, is_index_complete
+from medmost.sync.pairs.organizations.owning_clinics import owning_clinic
 
 PROBE_SCAN_BATCH_SIZE = 200
 MAX_PROBE_SCAN_PAIRS = 10_000

@@ -8,11 +8,12 @@ from functools import partial
 
 from medmost.domain.pairing import has_become_valid
 from medmost.domain.placeholders import UNREADABLE
-from medmost.domain.read_purposes import READ
+from medmost.domain.reads.read_purposes import READ
 from medmost.domain.record import Observation
 from medmost.domain.states import PairState
 from medmost.store.filters import NO_FILTER
-from medmost.store.records import causes, pairs
+from medmost.store.records import pairs
+from medmost.store.records.indexes import causes
 from medmost.store.transaction import Transaction
 from medmost.sync.commit import finish
 from medmost.sync.inbound.ingest import IngestResult, delivery_topics, ingest_mapped

@@ -15,7 +15,8 @@ from medmost.mapping.drift.classify import MIN_RUN
 from medmost.store.controls import drift
 from medmost.store.controls.drift import DriftRow
 from medmost.store.controls.hold_scopes import EVERY_CLINIC
-from medmost.store.records import missing_values, pairs
+from medmost.store.records import pairs
+from medmost.store.records.indexes import missing_values
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.commit import finish
@@ -25,7 +26,7 @@ from medmost.sync.drift.lost_values import shows_field
 from medmost.sync.drift.missing_values import MAX_TRACKED_RECORDS
 from medmost.sync.inbound.poll import Poller
 from medmost.sync.pairs.context import Context
-from medmost.sync.pairs.owning_clinics import owning_clinic
+from medmost.sync.pairs.organizations.owning_clinics import owning_clinic
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.sync.rereads.field_samples import has_field, pairs_with_field
 from medmost.systems.isolation import attempt

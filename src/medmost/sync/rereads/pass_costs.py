@@ -4,13 +4,15 @@ import math
 from collections.abc import Mapping
 from typing import Final
 
-from medmost.domain.bookable import CLOSABLE_KINDS
+from medmost.domain.appointments.bookable import CLOSABLE_KINDS
 from medmost.domain.horizon import DAY_SECONDS
 from medmost.domain.record import Side
 from medmost.domain.traffic.pass_costs import PassCost, ReportShape, cost_of_reports, cost_of_standalone
-from medmost.store.records import memberships, pair_counts, pair_queries, pairs, upcoming
+from medmost.store.records import pair_counts, pair_queries, pairs
+from medmost.store.records.appointments import upcoming
 from medmost.store.records.pairs import PairRow
-from medmost.store.records.passes import load_passes
+from medmost.store.records.reads import memberships
+from medmost.store.records.reads.passes import load_passes
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context
 from medmost.sync.rereads.promises import Promise

@@ -8,13 +8,17 @@ from functools import partial
 from typing import Final
 
 from medmost.domain.errors import Transient
-from medmost.domain.read_purposes import READ
+from medmost.domain.reads.read_purposes import READ
 from medmost.domain.record import Side
 from medmost.domain.states import Presence
 from medmost.store.database import Database
-from medmost.store.records import backlog, gaps, link_counts, links, pairs, pending_reads, wakeups
-from medmost.store.records.deliveries import advance_history
-from medmost.store.records.patients import group
+from medmost.store.records import pairs
+from medmost.store.records.consents import backlog, link_counts, links
+from medmost.store.records.indexes import gaps
+from medmost.store.records.outbox import wakeups
+from medmost.store.records.outbox.deliveries import advance_history
+from medmost.store.records.patients.patients import group
+from medmost.store.records.reads import pending_reads
 from medmost.store.transaction import Transaction, lock_exclusive
 from medmost.sync.commit import compare_policies, finish
 from medmost.sync.drift import held_releases

@@ -6,7 +6,7 @@ A repair that an operator requests reads all quarantined records.
 from collections.abc import Sequence
 from typing import Final
 
-from medmost.domain.read_purposes import REPAIR
+from medmost.domain.reads.read_purposes import REPAIR
 from medmost.domain.record import BOTH, Side
 from medmost.domain.states import Hold, PairState, Presence
 from medmost.store import settings

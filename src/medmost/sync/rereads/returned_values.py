@@ -7,21 +7,21 @@ from collections import defaultdict
 from dataclasses import dataclass, field
 from functools import partial
 
-from medmost.domain.read_purposes import VERIFY
+from medmost.domain.reads.read_purposes import VERIFY
 from medmost.domain.record import FieldKey, Side
 from medmost.mapping.drift.classify import MIN_RUN
 from medmost.mapping.drift.cleared_fields import MIN_CLEARED
 from medmost.mapping.drift.lost_values import lost_member
 from medmost.store.controls import drift
 from medmost.store.controls.drift import DriftRow
-from medmost.store.records import missing_values
+from medmost.store.records.indexes import missing_values
 from medmost.store.transaction import Transaction
 from medmost.sync.commit import finish
 from medmost.sync.drift.clinic_evidence import clinic_of_read
 from medmost.sync.drift.returned_fields import RELEASE_STREAK_THRESHOLD, release_returned_field
 from medmost.sync.inbound.poll import Poller
 from medmost.sync.pairs.context import Context, MappedObservation
-from medmost.sync.pairs.owning_clinics import owning_clinic
+from medmost.sync.pairs.organizations.owning_clinics import owning_clinic
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.sync.pairs.working_set import WorkingSet
 from medmost.sync.rereads.field_samples import pairs_with_field, random_sample

@@ -7,10 +7,10 @@ from collections.abc import Collection, Mapping
 
 from msgspec.structs import replace
 
-from medmost.domain import rereads
-from medmost.domain.read_purposes import VERIFY
+from medmost.domain.reads import rereads
+from medmost.domain.reads.read_purposes import VERIFY
+from medmost.domain.reads.rereads import UNKNOWN, Reread
 from medmost.domain.record import Side
-from medmost.domain.rereads import UNKNOWN, Reread
 from medmost.domain.states import Presence
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction

@@ -5,14 +5,14 @@ from collections.abc import Iterator
 from functools import cache, partial
 from typing import Final, NamedTuple
 
-from medmost.domain.reassignment import has_other_patients_copy
+from medmost.domain.patients.reassignment import has_other_patients_copy
+from medmost.domain.reads.rereads import Group
 from medmost.domain.record import BOTH, Side
-from medmost.domain.rereads import Group
 from medmost.domain.safety_stops import ChangeType
 from medmost.store.controls import safety_stops
-from medmost.store.records import cursors
-from medmost.store.records.cursors import CycleCounters
-from medmost.store.records.passes import load_passes
+from medmost.store.records.reads import cursors
+from medmost.store.records.reads.cursors import CycleCounters
+from medmost.store.records.reads.passes import load_passes
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 
 OLDER: Final = "older"

@@ -18,7 +18,8 @@ from medmost.domain.errors import Fatal, MedmostError
 from medmost.domain.record import BOTH, Observation, Side
 from medmost.store import settings
 from medmost.store.database import Database
-from medmost.store.records import cursors, pair_queries
+from medmost.store.records import pair_queries
+from medmost.store.records.reads import cursors
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context
 from medmost.sync.stops.safety_stops import (

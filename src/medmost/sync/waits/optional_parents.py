@@ -6,7 +6,7 @@ A laboratory that is unlisted or held for review must not block its results (rul
 from medmost.domain.record import BOTH, UNKNOWN_PARENT, Problem, Side
 from medmost.domain.states import PairState, Presence
 from medmost.mapping.value_errors import value_class
-from medmost.store.records import gaps
+from medmost.store.records.indexes import gaps
 from medmost.store.records.pairs import PairRow
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.replan import replan

@@ -8,8 +8,8 @@ from medmost.domain.record import BOTH, Pair, Side
 from medmost.domain.states import DeliveryState, Hold, Presence
 from medmost.domain.traffic.priorities import FIRST_HISTORY_RANK
 from medmost.domain.wait_reasons import WaitReason
-from medmost.store.records import deliveries
-from medmost.store.records.deliveries import Delivery
+from medmost.store.records.outbox import deliveries
+from medmost.store.records.outbox.deliveries import Delivery
 from medmost.store.records.pairs import PairRow
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.sync.waits import slot_waits

@@ -10,11 +10,11 @@ from typing import Final
 
 from medmost.domain.duplicates import are_different_pairs, may_share_key
 from medmost.domain.kinds import Kind, Style
-from medmost.domain.reassignment import detach_record
+from medmost.domain.patients.reassignment import detach_record
 from medmost.domain.record import BOTH, Pair, Sent, Side
 from medmost.domain.states import Hold, Presence
 from medmost.store.records.pairs import PairRow
-from medmost.sync.pairs.first_copies import has_had_copy
+from medmost.sync.pairs.organizations.first_copies import has_had_copy
 from medmost.sync.pairs.replan import merge_halves, release_key_duplicates, replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.sync.waits import slot_waits

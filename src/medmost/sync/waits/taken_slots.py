@@ -2,11 +2,12 @@
 
 from typing import Final
 
-from medmost.domain.bookable import SCHEDULE, SLOT
+from medmost.domain.appointments.bookable import SCHEDULE, SLOT
 from medmost.domain.record import Fields, Side
 from medmost.store.channels import availability
-from medmost.store.records import pair_queries, pairs, rechecks
-from medmost.sync.pairs.availability import offer_of
+from medmost.store.records import pair_queries, pairs
+from medmost.store.records.reads import rechecks
+from medmost.sync.pairs.appointments.availability import offer_of
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 
 WITHHELD_SECONDS: Final = 300.0

@@ -17,8 +17,8 @@ from typing import Any
 from msgspec.structs import replace
 
 from medmost.domain.errors import MedmostError
+from medmost.domain.reads.rereads import MAX_WAIT_SECONDS
 from medmost.domain.record import Doc, ListedVersions, Observation, epoch_ms
-from medmost.domain.rereads import MAX_WAIT_SECONDS
 from medmost.systems.adapter.paging.lists import PageReader
 from medmost.systems.adapter.templates import filled_all
 from medmost.systems.contract import Cursor, Page, read_options

@@ -11,7 +11,7 @@ from typing import Literal, NamedTuple
 
 from medmost.domain.errors import MedmostError
 from medmost.domain.record import Doc
-from medmost.domain.specimen_defects import DefectVocabulary
+from medmost.domain.results.specimen_defects import DefectVocabulary
 from medmost.systems.fhir.datatypes import element, elements, string
 from medmost.systems.fhir.terminology import Terminology
 from medmost.systems.specimen_defects import builtin_defects

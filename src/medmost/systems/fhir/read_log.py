@@ -9,14 +9,14 @@ from collections.abc import Collection, Mapping
 from datetime import UTC, datetime
 from typing import NamedTuple, Protocol
 
-from medmost.domain.slot_log import HOURS_PER_WEEK, expiry_of_week
+from medmost.domain.appointments.slot_log import HOURS_PER_WEEK, expiry_of_week
 
 Expiring = Mapping[tuple[str, str], float]
 """Pairs of names, each with the Unix time after which it is deleted."""
 
 
 class RowStore(Protocol):
-    """The storage of the log. `store.records.slot_log` describes the rows that expire."""
+    """The storage of the log. `store.records.appointments.slot_log` describes the rows that expire."""
 
     async def add(self, inclusions: Collection[tuple[str, str]]) -> object: ...
 

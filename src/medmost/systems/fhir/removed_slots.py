@@ -10,10 +10,10 @@ from urllib.parse import urlencode
 
 import structlog
 
-from medmost.domain.bookable import Obstacle, Terms, day_at, find_obstacle
+from medmost.domain.appointments.bookable import Obstacle, Terms, day_at, find_obstacle
+from medmost.domain.appointments.slot_log import MAX_VISIT
 from medmost.domain.errors import MedmostError
 from medmost.domain.record import Doc
-from medmost.domain.slot_log import MAX_VISIT
 from medmost.systems.error_mapping import may_be_rejection
 from medmost.systems.fhir.bundles import member
 from medmost.systems.fhir.client import UNSUPPORTED, FhirClient

@@ -9,10 +9,10 @@ from contextlib import suppress
 from datetime import timedelta
 from functools import partial
 
-from medmost.domain.bookable import Obstacle
+from medmost.domain.appointments.bookable import Obstacle
+from medmost.domain.appointments.slot_log import expiry
 from medmost.domain.errors import Refused, Stale
 from medmost.domain.record import Doc, Side
-from medmost.domain.slot_log import expiry
 from medmost.systems.error_mapping import RemoteError, rejection_error, retry_later_error
 from medmost.systems.fhir.bundles import member
 from medmost.systems.fhir.client import PER_REQUEST, FhirClient

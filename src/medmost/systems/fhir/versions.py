@@ -12,8 +12,8 @@ from typing import Any
 
 from msgspec.structs import replace
 
+from medmost.domain.reads.restores import compare_times
 from medmost.domain.record import Doc, Observation, StoredVersion
-from medmost.domain.restores import compare_times
 from medmost.systems.adapter.times import BEGINNING
 from medmost.systems.fhir.bundles import member
 from medmost.systems.fhir.datatypes import instant

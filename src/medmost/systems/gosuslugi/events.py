@@ -13,9 +13,9 @@ from uuid import UUID
 
 import msgspec
 
-from medmost.domain.current_status import MAX_COMMENT_LENGTH
 from medmost.domain.errors import Refused
 from medmost.domain.record import Doc
+from medmost.domain.requests.current_status import MAX_COMMENT_LENGTH
 from medmost.systems.code_tables import read_codes
 from medmost.systems.gosuslugi.smev3 import Smev3, Smev3Response, StaleMessageId
 from medmost.systems.settings import Smev3Settings

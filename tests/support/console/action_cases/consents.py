@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from medmost.domain.record import Side
 from medmost.features.citizens.citizen.sessions import CitizenSession
-from medmost.store.records import links
+from medmost.store.records.consents import links
 from support.console.actions import Case, Click
 from support.console.server import Client, ConsoleEnv, console_env
 from support.memory.citizen import session_of

@@ -5,7 +5,8 @@ from functools import partial
 from typing import Any
 
 from medmost.domain.record import Side
-from medmost.store.records import pairs, sentences
+from medmost.store.records import pairs
+from medmost.store.records.indexes import sentences
 from medmost.store.transaction import Transaction
 from medmost.sync.commit import finish
 from medmost.sync.pairs.replan import replan

@@ -8,7 +8,9 @@ import sqlalchemy as sa
 from alembic.autogenerate import compare_metadata
 from alembic.runtime.migration import MigrationContext
 
-from medmost.store.records import counts, deliveries, link_counts
+from medmost.store.records import counts
+from medmost.store.records.consents import link_counts
+from medmost.store.records.outbox import deliveries
 from medmost.store.schema import upgrade
 from medmost.store.schema.tables import metadata
 

@@ -11,10 +11,10 @@ from medmost.features.daily_work.notifications import notifier
 from medmost.features.daily_work.notifications.forwarding import forward_events
 from medmost.features.daily_work.status.collect import drift_status
 from medmost.store import settings
-from medmost.store.records import clinics as record_clinics
+from medmost.store.records.indexes import clinics as record_clinics
 from medmost.sync.drift import hold_scopes
 from medmost.sync.drift.held_fields import reload_holds
-from medmost.sync.pairs import clinics as clinic_index
+from medmost.sync.pairs.indexes import clinics as clinic_index
 from medmost.sync.rereads import field_samples
 from medmost.upgrades import indexes
 from support.console.server import app_of

@@ -9,7 +9,7 @@ from medmost.domain.record import Side
 from medmost.features.rollout.mappings.propose_overlay import propose
 from medmost.mapping.drift.classify import SchemaChange
 from medmost.store.controls import drift
-from medmost.store.records import deliveries
+from medmost.store.records.outbox import deliveries
 from medmost.sync.drift.held_fields import record_finding, release_fields
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.sync.remapping.mapping_versions import approve, check_mapping_versions

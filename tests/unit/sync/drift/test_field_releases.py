@@ -12,7 +12,7 @@ from medmost.domain.record import Side
 from medmost.mapping.drift.classify import SchemaChange
 from medmost.store.history import journal
 from medmost.store.history.journal import JournalPosition
-from medmost.store.records import deliveries, wakeups
+from medmost.store.records.outbox import deliveries, wakeups
 from medmost.sync.drift import held_releases
 from medmost.sync.drift.held_fields import record_finding
 from medmost.sync.engine.housekeeping import ClockMonitor

@@ -17,8 +17,8 @@ from medmost.store.controls import drift
 from medmost.store.controls.drift import DriftRow
 from medmost.store.history import events as event_log
 from medmost.store.history import journal
-from medmost.store.records import missing_values
-from medmost.store.records.missing_values import MissingValue
+from medmost.store.records.indexes import missing_values
+from medmost.store.records.indexes.missing_values import MissingValue
 from medmost.store.transaction import Transaction
 from medmost.sync.drift import held_releases
 from medmost.sync.drift.held_fields import (

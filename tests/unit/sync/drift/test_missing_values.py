@@ -3,7 +3,7 @@
 import msgspec
 import pytest
 
-from medmost.domain.read_purposes import READ
+from medmost.domain.reads.read_purposes import READ
 from medmost.domain.record import Side
 from medmost.store.controls import drift
 from medmost.store.records import pairs

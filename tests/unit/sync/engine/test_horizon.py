@@ -9,7 +9,8 @@ from medmost.domain.errors import Fatal
 from medmost.domain.record import Side
 from medmost.features.reconciliation.audit.compare import audit
 from medmost.features.reconciliation.migration.dry_run import plan_migration
-from medmost.store.records import cursors, horizon, pairs
+from medmost.store.records import horizon, pairs
+from medmost.store.records.reads import cursors
 from medmost.sync.engine.pruning import apply_horizons
 from support.fakes.fer_hub import ANNA, booking_env
 from support.memory.app import ManualClock, MemoryEnv, mappings

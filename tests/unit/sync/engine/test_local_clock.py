@@ -11,7 +11,7 @@ import pytest
 from medmost.domain.record import Side
 from medmost.mapping import load_mappings
 from medmost.store.leader import Leaders
-from medmost.store.records import deliveries
+from medmost.store.records.outbox import deliveries
 from medmost.sync.engine.housekeeping import ClockMonitor
 from medmost.systems.contract import Accepted
 from support.memory.app import ManualClock, MemoryEnv, memory_env

@@ -8,7 +8,8 @@ from medmost.config import load_config
 from medmost.features.federal.documents.wrong_units import wrong_units
 from medmost.store.channels import documents
 from medmost.store.leader import SoleProcess
-from medmost.store.records import clinics, pairs
+from medmost.store.records import pairs
+from medmost.store.records.indexes import clinics
 from medmost.sync.engine.housekeeping import run_housekeeping
 from medmost.upgrades import steps
 

@@ -4,7 +4,7 @@ import pytest
 
 from medmost.domain.errors import Transient
 from medmost.domain.record import BOTH, Side
-from medmost.store.records import cursors
+from medmost.store.records.reads import cursors
 from medmost.store.recovery_files import RecoveryFiles
 from medmost.sync.engine.recovery import recover
 from medmost.sync.outbound import requests

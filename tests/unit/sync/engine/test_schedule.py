@@ -21,7 +21,7 @@ from medmost.domain.values.moscow_time import MOSCOW
 from medmost.store import leader
 from medmost.store.history import events
 from medmost.store.leader import LEASE_SECONDS, Leader
-from medmost.store.records import deliveries
+from medmost.store.records.outbox import deliveries
 from medmost.store.transaction import Transaction
 from medmost.sync.engine.schedule import Freshness, PollInterval, PollSchedule
 from medmost.sync.pairs.context import Context, Limits

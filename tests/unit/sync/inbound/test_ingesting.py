@@ -8,16 +8,17 @@ import msgspec
 import pytest
 
 from medmost.domain.errors import Refused, Transient
-from medmost.domain.read_purposes import CITIZEN_REQUEST, REPAIR, WEBHOOK, ReadPurpose
+from medmost.domain.reads.read_purposes import CITIZEN_REQUEST, REPAIR, WEBHOOK, ReadPurpose
 from medmost.domain.record import Observation, Side
 from medmost.domain.states import DeliveryState, SendResult
 from medmost.domain.wait_reasons import WaitReason
 from medmost.store.controls import comparisons, stages, trials
 from medmost.store.controls.trials import Trial
 from medmost.store.history import journal
-from medmost.store.records import cursors, unknown_keys
-from medmost.store.records.cursors import CycleCounters
-from medmost.store.records.links import patient_index
+from medmost.store.records.consents.links import patient_index
+from medmost.store.records.indexes import unknown_keys
+from medmost.store.records.reads import cursors
+from medmost.store.records.reads.cursors import CycleCounters
 from medmost.sync.inbound.ingest import IngestResult, _mark_unknown_keys, ingest_list_page, ingest_mapped
 from medmost.sync.outbound.claim import claim
 from medmost.sync.outbound.results import apply_results

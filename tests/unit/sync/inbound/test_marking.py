@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from medmost.domain.read_purposes import READ, REPAIR
+from medmost.domain.reads.read_purposes import READ, REPAIR
 from medmost.domain.record import Side
 from medmost.features.citizens.citizen.history import describe
 from medmost.features.citizens.citizen.presenters import record_of
@@ -20,7 +20,7 @@ from medmost.sync.commit import finish
 from medmost.sync.inbound.ingest import ingest_mapped
 from medmost.sync.pairs.remap import remap_pair
 from medmost.sync.pairs.replan import replan
-from medmost.sync.pairs.rewording import is_rewording
+from medmost.sync.pairs.results.rewording import is_rewording
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from support.memory.app import MemoryEnv, mappings, memory_env
 from support.memory.fhir_clinic import FhirClinic, coded, observation, patient, ref, report

@@ -11,7 +11,7 @@ from medmost.domain.record import BOTH, Observation, Side
 from medmost.mapping import load_mappings
 from medmost.store.controls import stages, trials
 from medmost.store.controls.trials import Trial
-from medmost.store.records import links
+from medmost.store.records.consents import links
 from medmost.sync.inbound import ingest
 from medmost.sync.pairs.context import Context
 from support.clocks import ManualClock

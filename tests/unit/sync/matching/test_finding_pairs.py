@@ -10,12 +10,12 @@ import pytest
 
 from medmost.domain.errors import Transient
 from medmost.domain.merge import merge
-from medmost.domain.read_purposes import ReadPurpose
-from medmost.domain.reassignment import detach_record
+from medmost.domain.patients.reassignment import detach_record
+from medmost.domain.reads.read_purposes import ReadPurpose
 from medmost.domain.record import BOTH, Observation, Pair, Reading, Side
 from medmost.store import rollback, settings
 from medmost.store.controls import safety_stops
-from medmost.store.records.links import patient_index
+from medmost.store.records.consents.links import patient_index
 from medmost.sync.inbound.ingest import ingest_mapped
 from medmost.sync.matching.find_pair import _is_same_occurrence, is_for_other_patient
 from medmost.sync.outbound.claim import claim

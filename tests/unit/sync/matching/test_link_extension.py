@@ -5,16 +5,17 @@ from typing import Any
 import msgspec
 import pytest
 
-from medmost.domain.consent import Suspension
-from medmost.domain.identity import person_of
+from medmost.domain.consents.consent import Suspension
+from medmost.domain.patients.identity import person_of
 from medmost.domain.reasons import review_reason
 from medmost.domain.record import Pair
 from medmost.domain.states import Hold, PairState
 from medmost.store import settings
 from medmost.store.channels import policy_checks
 from medmost.store.history import journal
-from medmost.store.records import links, patients
+from medmost.store.records.consents import links
 from medmost.store.records.pairs import PairRow
+from medmost.store.records.patients import patients
 from medmost.sync.commit import compare_policies, finish
 from medmost.sync.identity import policy_matching
 from medmost.sync.identity.policy_matching import ended, last_known_fields

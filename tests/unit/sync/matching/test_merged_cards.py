@@ -3,7 +3,7 @@
 import msgspec
 import pytest
 
-from medmost.domain.read_purposes import ReadPurpose
+from medmost.domain.reads.read_purposes import ReadPurpose
 from medmost.domain.record import Observation, Side
 from medmost.domain.states import Hold, Presence
 from medmost.sync.inbound.ingest import ingest_mapped

@@ -5,10 +5,10 @@ from typing import Any
 import msgspec
 import pytest
 
-from medmost.domain.identity import person_of
+from medmost.domain.patients.identity import person_of
 from medmost.domain.record import Observation, Problem, Reading, Side
 from medmost.domain.states import Hold, Presence
-from medmost.store.records import links
+from medmost.store.records.consents import links
 from medmost.store.records.pairs import PairRow
 from medmost.sync.matching.patient import (
     check_same_person,

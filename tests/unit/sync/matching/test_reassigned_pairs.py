@@ -6,7 +6,7 @@ import pytest
 
 from medmost.domain.kinds import Field, Kind
 from medmost.domain.merge import WHOLE_RECORD, merge
-from medmost.domain.reassignment import (
+from medmost.domain.patients.reassignment import (
     detach_record,
     end_quarantine,
     recreate_copy,

@@ -9,7 +9,7 @@ import pytest
 from msgspec.structs import replace
 
 from medmost.dispatch import operate
-from medmost.domain.read_purposes import ReadPurpose
+from medmost.domain.reads.read_purposes import ReadPurpose
 from medmost.domain.record import BOTH, Fields, Side
 from medmost.features.reconciliation.audit.repair import release_quarantined
 from medmost.mapping import load_mappings

@@ -7,12 +7,13 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from medmost.domain.read_purposes import WEBHOOK
+from medmost.domain.reads.read_purposes import WEBHOOK
 from medmost.domain.record import Doc, Side
 from medmost.features.records.pairs.release_service import release_pair
 from medmost.features.records.pairs.schemas import ReleasePair
 from medmost.store import erasure
-from medmost.store.records import links, pairs
+from medmost.store.records import pairs
+from medmost.store.records.consents import links
 from medmost.sync.inbound.ingest import ingest_mapped
 from medmost.sync.matching.link_extension import record_holder_decision
 from support.memory.app import ManualClock, MemoryEnv, memory_env

@@ -8,7 +8,7 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from medmost.domain.read_purposes import WEBHOOK
+from medmost.domain.reads.read_purposes import WEBHOOK
 from medmost.domain.record import BOTH, ListedVersions, Side
 from medmost.features.reconciliation.audit.compare import audit
 from medmost.features.reconciliation.audit.repair import repair

@@ -10,7 +10,7 @@ from medmost.domain.record import BOTH, Side
 from medmost.features.reconciliation.audit.compare import audit
 from medmost.features.reconciliation.audit.repair import repair
 from medmost.store import settings
-from medmost.store.records import cursors
+from medmost.store.records.reads import cursors
 from medmost.sync.matching.restored_records import rescan_setting
 from medmost.sync.outbound.write_errors import MAX_DUPLICATE_KEY_ATTEMPTS
 from medmost.sync.pairs.replan import replan

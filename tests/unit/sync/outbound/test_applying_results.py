@@ -10,16 +10,17 @@ import msgspec
 import pytest
 
 from medmost.domain.errors import Refused, Transient
-from medmost.domain.read_purposes import ReadPurpose
-from medmost.domain.reassignment import detach_record
+from medmost.domain.patients.reassignment import detach_record
+from medmost.domain.reads.read_purposes import ReadPurpose
 from medmost.domain.record import Observation, Side
 from medmost.domain.states import DeliveryState, Hold, Presence, SendResult
 from medmost.domain.wait_reasons import WaitReason
 from medmost.mapping import load_mappings
 from medmost.store import settings
 from medmost.store.controls import stages
-from medmost.store.records import cursors, refs
-from medmost.store.records.deliveries import Delivery, of_pairs
+from medmost.store.records import refs
+from medmost.store.records.outbox.deliveries import Delivery, of_pairs
+from medmost.store.records.reads import cursors
 from medmost.store.transaction import Transaction
 from medmost.sync.inbound.ingest import ingest_mapped
 from medmost.sync.matching.restored_records import rescan_setting

@@ -9,8 +9,8 @@ import msgspec
 import pytest
 
 from medmost.domain.errors import Transient
-from medmost.domain.read_purposes import CITIZEN_REQUEST
-from medmost.domain.reassignment import detach_record
+from medmost.domain.patients.reassignment import detach_record
+from medmost.domain.reads.read_purposes import CITIZEN_REQUEST
 from medmost.domain.record import Doc, Observation, Side
 from medmost.domain.states import Hold, SendResult
 from medmost.domain.traffic.bulkheads import Bulkheads, SlotsSnapshot
@@ -21,9 +21,9 @@ from medmost.store.controls import held_changes, safety_stops, stages
 from medmost.store.controls.safety_stops import SafetyStopRow
 from medmost.store.history import journal
 from medmost.store.history.journal import JournalPosition
-from medmost.store.records import cursors
-from medmost.store.records.links import patient_index
+from medmost.store.records.consents.links import patient_index
 from medmost.store.records.pairs import PairRow
+from medmost.store.records.reads import cursors
 from medmost.sync.drift.held_releases import TASKS_SETTING, Task
 from medmost.sync.inbound.ingest import ingest_mapped
 from medmost.sync.outbound.claim import claim

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from medmost.domain.consent_scope import Scope, decode_scope
+from medmost.domain.consents.consent_scope import Scope, decode_scope
 from medmost.domain.record import Side
 from medmost.domain.rollout.stages import Stage
 from medmost.features.citizens.citizen import history, presenters
@@ -17,7 +17,7 @@ from medmost.features.daily_work.tasks.causes import advice_for
 from medmost.features.reconciliation.audit.compare import audit
 from medmost.features.setup.checks.consents import check_consents
 from medmost.store.controls import stages
-from medmost.store.records import links
+from medmost.store.records.consents import links
 from medmost.sync.outbound.consent_waits import release_paper_consents
 from medmost.sync.remapping.channel_changes import reset_channel
 from support.documents.clinic import (

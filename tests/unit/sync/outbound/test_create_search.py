@@ -8,7 +8,8 @@ import pytest
 
 from medmost.domain.record import Side
 from medmost.store import erasure, rollback, settings
-from medmost.store.records import cursors, links
+from medmost.store.records.consents import links
+from medmost.store.records.reads import cursors
 from medmost.store.transaction import Transaction
 from medmost.sync.inbound import ingest
 from medmost.sync.matching.restored_records import rescan_setting

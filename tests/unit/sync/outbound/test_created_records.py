@@ -7,7 +7,7 @@ from typing import Any
 import msgspec
 import pytest
 
-from medmost.domain.read_purposes import WEBHOOK
+from medmost.domain.reads.read_purposes import WEBHOOK
 from medmost.domain.record import Observation, Side
 from medmost.sync.inbound.ingest import ingest_mapped
 from medmost.systems.contract import Write

@@ -12,8 +12,8 @@ from medmost.domain.record import Observation, Side
 from medmost.domain.traffic.rate_limits import MAX_FAST_RETRIES, OUTAGE
 from medmost.mapping import load_mappings
 from medmost.store.database import Database
-from medmost.store.records import deliveries
 from medmost.store.records import refs as record_refs
+from medmost.store.records.outbox import deliveries
 from medmost.sync.outbound import deliver
 from medmost.sync.outbound.claim import claim
 from medmost.systems.contract import Write

@@ -11,7 +11,7 @@ import pytest
 from medmost.domain.record import Side
 from medmost.domain.traffic.priorities import lane_of
 from medmost.mapping import load_mappings
-from medmost.store.records import deliveries
+from medmost.store.records.outbox import deliveries
 from medmost.store.transaction import Transaction
 from medmost.systems.error_mapping import rate_limit_error
 from support.memory.app import ManualClock, MemoryEnv, memory_env

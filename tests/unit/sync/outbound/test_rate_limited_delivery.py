@@ -11,7 +11,7 @@ from medmost.domain.errors import Transient
 from medmost.domain.record import Side
 from medmost.domain.traffic.priorities import FIRST_HISTORY_RANK
 from medmost.store.controls import stages
-from medmost.store.records import deliveries
+from medmost.store.records.outbox import deliveries
 from medmost.sync.inbound.poll import Poller
 from medmost.sync.outbound.send import OutboundRequest
 from medmost.sync.waits.postpone import FAIL_AFTER_SECONDS

@@ -4,8 +4,8 @@ from dataclasses import replace
 
 import pytest
 
+from medmost.domain.reads.rereads import StatedTimes
 from medmost.domain.record import Side, Summary
-from medmost.domain.rereads import StatedTimes
 from medmost.sync.outbound.read_checks import patient_check, revision_check
 from support.engine.pairs import ANNA, BORIS, example, here, pair, state, synced_pair, work
 

@@ -10,7 +10,7 @@ from medmost.domain.record import Side
 from medmost.domain.traffic.bulkheads import PREFETCH_PER_SLOT, SLOW_RESPONSE_SECONDS
 from medmost.domain.traffic.priorities import LAST_RANK, Priority, lane_of
 from medmost.mapping import load_mappings
-from medmost.store.records import deliveries
+from medmost.store.records.outbox import deliveries
 from medmost.sync.outbound.send_slots import SendSlots
 from support.engine.requests import put_request
 from support.memory.app import ManualClock, memory_env

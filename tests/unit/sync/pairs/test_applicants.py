@@ -24,11 +24,12 @@ from medmost.features.setup.checks.consents import check_request_basis
 from medmost.mapping.compiler import KindMapping
 from medmost.mapping.later_fields import LATER_FIELDS
 from medmost.store.controls import drift
-from medmost.store.records import pairs, rechecks
+from medmost.store.records import pairs
+from medmost.store.records.reads import rechecks
 from medmost.sync.commit import finish
 from medmost.sync.engine.pruning import prune_batch
 from medmost.sync.pairs.applicants import recheck_unlinked_requests
-from medmost.sync.pairs.stored_values import has_values
+from medmost.sync.pairs.consents.stored_values import has_values
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.sync.remapping.mapping_versions import check_mapping_versions
 from medmost.sync.rereads.patient_links import close_link

@@ -8,14 +8,14 @@ from typing import Any
 
 import pytest
 
+from medmost.domain.reads.rereads import UNKNOWN
 from medmost.domain.record import Side, Suspicion
-from medmost.domain.rereads import UNKNOWN
 from medmost.domain.safety_stops import ChangeType
 from medmost.features.citizens.citizen.reports_service import decide_report
 from medmost.features.citizens.citizen.schemas import DecideReport
 from medmost.store.channels.citizen_reports import Topic
 from medmost.store.controls import safety_stops, stages
-from medmost.store.records import links
+from medmost.store.records.consents import links
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.unit_of_work import UnitOfWork

@@ -13,8 +13,8 @@ from structlog.testing import capture_logs
 from medmost.config.settings import AuditSettings
 from medmost.dispatch import operate
 from medmost.domain.errors import MedmostError
+from medmost.domain.reads.rereads import MAX_WAIT_SECONDS
 from medmost.domain.record import Side
-from medmost.domain.rereads import MAX_WAIT_SECONDS
 from medmost.features.reconciliation.audit import confirmation
 from medmost.features.reconciliation.audit.compare import Classifier
 from medmost.store.controls import stages

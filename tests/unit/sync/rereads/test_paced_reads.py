@@ -12,7 +12,8 @@ from medmost.features.daily_work.patients.schemas import ReadPatient
 from medmost.features.daily_work.patients.service import read_patient
 from medmost.features.daily_work.status.collect import current_status
 from medmost.features.daily_work.status.schemas import is_in_sync
-from medmost.store.records import links, pairs
+from medmost.store.records import pairs
+from medmost.store.records.consents import links
 from medmost.systems.http.pacing import as_history
 from support.memory import unannounced_clinic as rest
 from support.memory.app import memory_env

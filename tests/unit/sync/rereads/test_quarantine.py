@@ -7,11 +7,13 @@ from typing import Any
 import pytest
 
 from medmost.dispatch import operate
-from medmost.domain.read_purposes import ReadPurpose
+from medmost.domain.reads.read_purposes import ReadPurpose
 from medmost.domain.record import BOTH, Fields, Side
 from medmost.mapping import load_mappings
 from medmost.store.history import events
-from medmost.store.records import links, pairs, patients
+from medmost.store.records import pairs
+from medmost.store.records.consents import links
+from medmost.store.records.patients import patients
 from medmost.sync.inbound.ingest import ingest_mapped
 from medmost.sync.inbound.webhooks import Receiver
 from medmost.sync.matching import patient

@@ -8,15 +8,15 @@ import orjson
 import pytest
 
 from medmost.config.settings import AuditSettings
+from medmost.domain.reads.rereads import MAX_WAIT_SECONDS
 from medmost.domain.record import Observation, Side
-from medmost.domain.rereads import MAX_WAIT_SECONDS
 from medmost.domain.safety_stops import Limit
 from medmost.features.records.pairs.release_service import release_pair
 from medmost.features.records.pairs.schemas import ReleasePair
 from medmost.store import settings
 from medmost.store.controls.safety_stops import active as active_stops
-from medmost.store.records import suspicions
-from medmost.store.records.passes import Passes, save_passes
+from medmost.store.records.indexes import suspicions
+from medmost.store.records.reads.passes import Passes, save_passes
 from medmost.store.recovery_files import RecoveryFiles
 from medmost.sync.commit import finish
 from medmost.sync.engine.recovery import recover

@@ -9,8 +9,8 @@ import pytest
 
 from medmost.config.settings import AuditSettings
 from medmost.domain.errors import MedmostError, Transient
+from medmost.domain.reads.rereads import MAX_WAIT_SECONDS
 from medmost.domain.record import Side
-from medmost.domain.rereads import MAX_WAIT_SECONDS
 from medmost.domain.safety_stops import Limit
 from medmost.domain.traffic.rate_limits import SharedWindow
 from medmost.domain.values.maintenance_windows import Window
@@ -20,7 +20,7 @@ from medmost.features.reconciliation.audit.service import audit_now
 from medmost.operations.progress import no_progress
 from medmost.store import settings
 from medmost.store.controls import stages
-from medmost.store.records.passes import load_passes
+from medmost.store.records.reads.passes import load_passes
 from medmost.sync.rereads import reloads
 from medmost.sync.rereads import verification as verification_module
 from medmost.sync.rereads.promises import promises_for

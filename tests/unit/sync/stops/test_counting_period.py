@@ -2,9 +2,9 @@
 
 import pytest
 
-from medmost.domain.read_purposes import ReadPurpose
+from medmost.domain.reads.read_purposes import ReadPurpose
 from medmost.store.controls import safety_stops
-from medmost.store.records import cursors
+from medmost.store.records.reads import cursors
 from medmost.sync.inbound.ingest import ingest_mapped
 from medmost.sync.stops.safety_stops import release
 from support.memory.app import ManualClock, memory_env

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from medmost.domain.reassignment import has_other_patients_copy
+from medmost.domain.patients.reassignment import has_other_patients_copy
 from medmost.domain.record import Pair, Side, SideState
 from medmost.domain.states import Hold, Presence
 from support.memory.app import ManualClock, mappings, memory_env

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from medmost.domain.read_purposes import WEBHOOK
+from medmost.domain.reads.read_purposes import WEBHOOK
 from medmost.domain.record import BOTH, Doc, Side
 from medmost.features.records.conflicts.schemas import ResolveConflict
 from medmost.features.records.conflicts.service import resolve_conflict

@@ -17,7 +17,7 @@ from medmost.features.federal.documents.signing_queue import retry_missing_data
 from medmost.mapping.doctor_marks import doctor_has_left
 from medmost.store.channels import documents
 from medmost.store.records import pairs
-from medmost.sync.pairs.document_doctors import has_other_employment
+from medmost.sync.pairs.results.document_doctors import has_other_employment
 from support.console.server import CONFIG, app_of, serve_console
 from support.console.users import add_accounts
 from support.documents.clinic import (

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from medmost.domain.record import Side
-from medmost.store.records import memberships
+from medmost.store.records.reads import memberships
 from medmost.systems.clock import MachineClock
 from medmost.systems.contract import Cursor, no_records, reading
 from support.memory.fhir_clinic import (

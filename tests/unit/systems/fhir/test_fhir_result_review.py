@@ -20,7 +20,7 @@ from medmost.mapping.load import with_in_person_services
 from medmost.store import settings
 from medmost.store.channels import documents
 from medmost.store.controls import result_review, safety_stops, stages
-from medmost.sync.pairs import specimen_notes
+from medmost.sync.pairs.results import specimen_notes
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.sync.rereads import current_versions
 from medmost.sync.rereads.promises import stated_times

@@ -4,7 +4,7 @@ from contextlib import asynccontextmanager
 
 import pytest
 
-from medmost.domain.specimen_defects import DefectVocabulary, Role
+from medmost.domain.results.specimen_defects import DefectVocabulary, Role
 from medmost.domain.states import DocumentState, Hold
 from medmost.features.daily_work.tasks.schemas import AcceptRecords, ListTasks
 from medmost.features.daily_work.tasks.service import accept_effect, accept_records, list_tasks

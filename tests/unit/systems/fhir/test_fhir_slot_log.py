@@ -4,10 +4,12 @@ from datetime import datetime
 
 import pytest
 
+from medmost.domain.appointments.slot_log import MAX_VISIT
 from medmost.domain.errors import Refused
-from medmost.domain.slot_log import MAX_VISIT
 from medmost.store import erasure
-from medmost.store.records import links, memberships, slot_log
+from medmost.store.records.appointments import slot_log
+from medmost.store.records.consents import links
+from medmost.store.records.reads import memberships
 from medmost.sync.rereads.promises import stated_times
 from support.memory.fhir_clinic import BOOKING, FILE, POLICY, FhirClinic, observation, ref, report
 from support.memory.fhir_offices import at, offices, place, shown_visits, slot_of, visit

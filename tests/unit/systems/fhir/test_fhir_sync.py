@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from medmost.domain.read_purposes import REPAIR
+from medmost.domain.reads.read_purposes import REPAIR
 from medmost.domain.record import Side
 from medmost.features.citizens.links.matching import policy_at
 from medmost.sync.inbound.ingest import ingest_mapped

@@ -11,7 +11,7 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from medmost.domain.read_purposes import REPAIR
+from medmost.domain.reads.read_purposes import REPAIR
 from medmost.features.federal.documents.dictionaries.schemas import DictionaryRows, LoadDictionaries
 from medmost.features.federal.documents.dictionaries.service import load_dictionaries
 from medmost.features.setup.checks.service import _in_person_findings

@@ -11,8 +11,8 @@ from urllib.parse import parse_qs
 import pytest
 
 from medmost.config.settings import AuditSettings
+from medmost.domain.reads.rereads import MAX_WAIT_SECONDS
 from medmost.domain.record import Side
-from medmost.domain.rereads import MAX_WAIT_SECONDS
 from medmost.sync.rereads.pass_costs import CostEstimate
 from medmost.sync.rereads.promises import stated_times
 from medmost.sync.rereads.verification import Verification

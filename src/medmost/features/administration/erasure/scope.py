@@ -5,14 +5,16 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from medmost.domain.identity import same_holder
+from medmost.domain.patients.identity import same_holder
 from medmost.domain.reasons import is_held
 from medmost.domain.record import POLICY
-from medmost.store.records import links, pairs, patients
+from medmost.store.records import pairs
+from medmost.store.records.consents import links
 from medmost.store.records.pairs import PairRow
+from medmost.store.records.patients import patients
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context
-from medmost.sync.pairs.policy_identity import person_on
+from medmost.sync.pairs.patients.policy_identity import person_on
 
 
 class Scope(NamedTuple):

@@ -12,8 +12,8 @@ import msgspec
 import orjson
 
 from medmost.app import App
-from medmost.domain.erasure import booked_until, has_wrong_copy
 from medmost.domain.errors import Fatal, MedmostError, NotFound
+from medmost.domain.patients.erasure import booked_until, has_wrong_copy
 from medmost.domain.record import BOTH, POLICY
 from medmost.domain.values import parse
 from medmost.domain.values.moscow_time import MOSCOW
@@ -39,7 +39,8 @@ from medmost.mapping import cache
 from medmost.operations.effects import Effect, Loss
 from medmost.store import erasure
 from medmost.store.history import journal
-from medmost.store.records import ended_consents, links, pairs
+from medmost.store.records import pairs
+from medmost.store.records.consents import ended_consents, links
 from medmost.store.recovery_files import ErasureEntry
 from medmost.store.transaction import Transaction, lock_exclusive
 from medmost.sync.engine.erasure import Unfinished, erase, find_unfinished

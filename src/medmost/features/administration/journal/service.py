@@ -32,7 +32,7 @@ from medmost.store import erasure
 from medmost.store.history import journal
 from medmost.store.history.journal_chain import ChainPage, ChainRange, ConfirmedHead
 from medmost.store.history.months import Month
-from medmost.store.records import patients
+from medmost.store.records.patients import patients
 from medmost.store.transaction import Transaction
 from medmost.translation import Message
 from medmost.translation import gettext as _

@@ -10,7 +10,7 @@ from typing import Any
 
 import msgspec
 
-from medmost.domain.consent_scope import Scope
+from medmost.domain.consents.consent_scope import Scope
 from medmost.features.citizens.links.consent_template import Template, load_template
 from medmost.features.citizens.links.consent_terms import Terms, consent_text
 from medmost.i18n.names import Lang

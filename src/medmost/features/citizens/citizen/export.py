@@ -6,9 +6,9 @@ from typing import Any, Final
 
 import msgspec
 
-from medmost.domain.canceled_results import as_shown
 from medmost.domain.reasons import Reason, reasons_of
 from medmost.domain.record import Side
+from medmost.domain.results.canceled_results import as_shown
 from medmost.domain.states import Presence
 from medmost.features.citizens.citizen import history
 from medmost.features.citizens.citizen.history import SentRecord

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 from medmost.auth.openid_client import claim_at
 from medmost.config.settings import CitizenClaims
 from medmost.domain.errors import Refused
-from medmost.domain.identity import PLACEHOLDER_DATES, PLACEHOLDER_SNILS
+from medmost.domain.patients.identity import PLACEHOLDER_DATES, PLACEHOLDER_SNILS
 from medmost.systems.gosuslugi.login import EsiaAccount
 from medmost.systems.gosuslugi.policy_holders import parse_holders
 from medmost.translation import gettext as _

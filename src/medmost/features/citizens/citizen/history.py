@@ -5,10 +5,10 @@ from typing import Final
 
 import msgspec
 
-from medmost.domain.canceled_results import as_shown, is_canceled_result
 from medmost.domain.kinds import Kind
 from medmost.domain.reasons import NO_FIRST_COPY, Reason, reasons_of
 from medmost.domain.record import POLICY, Fields, Pair, Side
+from medmost.domain.results.canceled_results import as_shown, is_canceled_result
 from medmost.domain.rollout.stages import Stage
 from medmost.domain.states import DocumentState, PairState, Presence
 from medmost.domain.summaries import is_cancelled
@@ -22,14 +22,16 @@ from medmost.features.federal.booking.citizen_visits import MOVED
 from medmost.features.federal.documents.edition_choice import EditionCatalog
 from medmost.features.federal.documents.visibility import portal_catalog
 from medmost.store.channels import documents
-from medmost.store.records import audit_findings, deliveries, links, pairs
-from medmost.store.records.deliveries import Delivery
+from medmost.store.records import audit_findings, pairs
+from medmost.store.records.consents import links
+from medmost.store.records.outbox import deliveries
+from medmost.store.records.outbox.deliveries import Delivery
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
-from medmost.sync.pairs.authorization import Access, authorize, served_visibility
+from medmost.sync.pairs.appointments.forwarded_bookings import is_copy_outdated
+from medmost.sync.pairs.consents.authorization import Access, authorize, served_visibility
 from medmost.sync.pairs.context import Context
-from medmost.sync.pairs.forwarded_bookings import is_copy_outdated
-from medmost.sync.pairs.trial_holds import counts_as_in_sync
+from medmost.sync.pairs.outbox.trial_holds import counts_as_in_sync
 from medmost.sync.pairs.working_set import WorkingSet
 from medmost.sync.rereads.patient_links import personal_kinds
 

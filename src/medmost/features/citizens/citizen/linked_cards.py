@@ -5,14 +5,19 @@ Such a link is no evidence of whose card it covers: a paper consent or a mistype
 
 from msgspec.structs import replace
 
-from medmost.domain.identity import Person, compare_with_consenter, person_of, same_person_by_identity
+from medmost.domain.patients.identity import (
+    Person,
+    compare_with_consenter,
+    person_of,
+    same_person_by_identity,
+)
 from medmost.domain.record import Side
 from medmost.features.citizens.links.matching import person_of_holder
-from medmost.store.records import patients
-from medmost.store.records.links import StoredLink
+from medmost.store.records.consents.links import StoredLink
 from medmost.store.records.pairs import PairRow
+from medmost.store.records.patients import patients
 from medmost.sync.identity.policy_matching import ended
-from medmost.sync.pairs.policy_identity import person_at
+from medmost.sync.pairs.patients.policy_identity import person_at
 from medmost.sync.pairs.working_set import WorkingSet
 from medmost.systems.gosuslugi.policy_holders import EsiaPolicyHolder
 

@@ -13,12 +13,13 @@ from medmost.features.citizens.citizen.policies import PolicyChoice
 from medmost.features.citizens.citizen.receipts import Receipt
 from medmost.features.citizens.links.matching import person_of_holder
 from medmost.features.federal.documents.visibility import portal_catalog
-from medmost.store.records import links, pair_queries
+from medmost.store.records import pair_queries
+from medmost.store.records.consents import links
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
-from medmost.sync.pairs.authorization import served_visibility
+from medmost.sync.pairs.appointments.forwarded_bookings import is_copy_outdated
+from medmost.sync.pairs.consents.authorization import served_visibility
 from medmost.sync.pairs.context import Context
-from medmost.sync.pairs.forwarded_bookings import is_copy_outdated
 from medmost.sync.pairs.working_set import WorkingSet
 from medmost.sync.rereads.patient_links import personal_kinds
 

@@ -6,8 +6,8 @@ from itertools import chain
 import msgspec
 from msgspec.structs import replace
 
-from medmost.domain.consent import Suspension, age
-from medmost.domain.identity import Person
+from medmost.domain.consents.consent import Suspension, age
+from medmost.domain.patients.identity import Person
 from medmost.domain.states import PairState
 from medmost.features.citizens.citizen.linked_cards import (
     covers_only_holder,
@@ -15,11 +15,12 @@ from medmost.features.citizens.citizen.linked_cards import (
     is_undisputed,
 )
 from medmost.features.citizens.links.matching import person_of_holder
-from medmost.store.records import links, pair_queries
-from medmost.store.records.links import StoredLink
+from medmost.store.records import pair_queries
+from medmost.store.records.consents import links
+from medmost.store.records.consents.links import StoredLink
 from medmost.store.transaction import Transaction
 from medmost.sync.matching.link_extension import can_extend_account_link
-from medmost.sync.pairs.authorization import Access, authorize, expiry_of
+from medmost.sync.pairs.consents.authorization import Access, authorize, expiry_of
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.working_set import WorkingSet
 from medmost.sync.rereads.patient_links import personal_kinds

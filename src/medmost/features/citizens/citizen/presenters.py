@@ -9,7 +9,7 @@ from typing import Any, Final
 
 import msgspec
 
-from medmost.domain.consent_scope import Scope
+from medmost.domain.consents.consent_scope import Scope
 from medmost.domain.record import Side
 from medmost.domain.values.moscow_time import MOSCOW, moscow_time
 from medmost.features.citizens.citizen.choices import (
@@ -37,7 +37,7 @@ from medmost.i18n.labels import CitizenLabel
 from medmost.i18n.names import Lang, Titles, kind_name
 from medmost.mapping.compiler import KindMapping
 from medmost.mapping.language import RowField
-from medmost.store.records.links import StoredLink
+from medmost.store.records.consents.links import StoredLink
 from medmost.systems.gosuslugi.policy_holders import EsiaPolicyHolder
 
 _ISO_DATE: Final = re.compile(r"\d{4}-\d\d-\d\d(T|$)")

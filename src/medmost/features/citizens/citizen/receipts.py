@@ -9,8 +9,8 @@ from medmost.features.citizens.citizen.policies import accessible_holders
 from medmost.features.citizens.links.consent_terms import WithdrawalEffects, stored_receipt
 from medmost.features.citizens.links.service import masked
 from medmost.i18n.names import Lang
-from medmost.store.records import links
-from medmost.store.records.links import StoredLink
+from medmost.store.records.consents import links
+from medmost.store.records.consents.links import StoredLink
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context
 from medmost.systems.gosuslugi.policy_holders import EsiaPolicyHolder

@@ -60,7 +60,9 @@ from medmost.i18n.names import Lang
 from medmost.store.channels import link_attempts
 from medmost.store.channels.citizen_reports import Topic
 from medmost.store.history import journal
-from medmost.store.records import deliveries, links, patients
+from medmost.store.records.consents import links
+from medmost.store.records.outbox import deliveries
+from medmost.store.records.patients import patients
 from medmost.store.transaction import Transaction, lock_exclusive
 from medmost.sync.engine.engine import Engine
 from medmost.sync.engine.recovery import withdraw_durably

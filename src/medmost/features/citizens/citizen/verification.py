@@ -9,18 +9,20 @@ from typing import Final, NamedTuple
 import structlog
 
 from medmost.domain.errors import Fatal, MedmostError, Transient, Unusable
-from medmost.domain.identity import IdentityVerdict, compare_with_consenter
+from medmost.domain.patients.identity import IdentityVerdict, compare_with_consenter
 from medmost.domain.record import POLICY, Side
 from medmost.domain.routes import CARD_LOOKUP
 from medmost.domain.values import normalize
 from medmost.features.citizens.citizen.sign_in_failures import MISMATCH, MISSING_NAME, WRONG_NUMBER, Failure
 from medmost.features.citizens.links.matching import matches, matches_by_identity, person_of_holder, policy_at
 from medmost.store.history import incidents
-from medmost.store.records import links, pairs, patients
+from medmost.store.records import pairs
+from medmost.store.records.consents import links
+from medmost.store.records.patients import patients
 from medmost.store.transaction import Transaction
 from medmost.sync.engine.engine import Engine
 from medmost.sync.pairs.context import Context
-from medmost.sync.pairs.policy_identity import person_on
+from medmost.sync.pairs.patients.policy_identity import person_on
 from medmost.systems.gosuslugi.policy_holders import EsiaPolicyHolder, Policy
 from medmost.systems.http.repeats import without_repeats
 from medmost.translation import gettext as _

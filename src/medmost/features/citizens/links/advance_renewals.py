@@ -2,8 +2,8 @@
 
 from datetime import date, datetime, time, timedelta
 
-from medmost.domain.consent import has_expired, moscow_date
-from medmost.domain.consent_papers import PREVIOUS, papers_of, same_paper, stated_signing_day
+from medmost.domain.consents.consent import has_expired, moscow_date
+from medmost.domain.consents.consent_papers import PREVIOUS, papers_of, same_paper, stated_signing_day
 from medmost.domain.errors import Refused
 from medmost.domain.values.moscow_time import MOSCOW
 from medmost.features.citizens.links.create import LinkRequest
@@ -11,10 +11,10 @@ from medmost.features.citizens.links.earlier_consents import withdrawn_error
 from medmost.features.citizens.links.renewals import is_later, link_to_renew
 from medmost.features.citizens.links.row_dates import NOT_IN_EFFECT
 from medmost.features.citizens.links.row_validation import ConsentRow, age_error
-from medmost.store.records.ended_consents import ConsentHistory
-from medmost.store.records.links import StoredLink
+from medmost.store.records.consents.ended_consents import ConsentHistory
+from medmost.store.records.consents.links import StoredLink
 from medmost.store.transaction import Transaction
-from medmost.sync.pairs.authorization import expiry_of
+from medmost.sync.pairs.consents.authorization import expiry_of
 from medmost.sync.pairs.context import Context
 from medmost.translation import gettext as _
 

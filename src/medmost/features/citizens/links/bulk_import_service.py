@@ -9,8 +9,8 @@ import msgspec
 from msgspec import UNSET
 
 from medmost.app import App
-from medmost.domain.consent import UNTIL_AGE, has_term
-from medmost.domain.consent_papers import EXPLICIT, paper_consented_at
+from medmost.domain.consents.consent import UNTIL_AGE, has_term
+from medmost.domain.consents.consent_papers import EXPLICIT, paper_consented_at
 from medmost.domain.errors import MedmostError, Refused, Unusable
 from medmost.domain.record import BOTH, Side
 from medmost.domain.values import parse
@@ -59,11 +59,12 @@ from medmost.features.citizens.links.withdrawn_papers import withdraw_links
 from medmost.features.common.service import append_journal_entry
 from medmost.operations.progress import Progress
 from medmost.store.history import journal
-from medmost.store.records import ended_consents, links, patients
-from medmost.store.records.ended_consents import ConsentHistory
+from medmost.store.records.consents import ended_consents, links
+from medmost.store.records.consents.ended_consents import ConsentHistory
+from medmost.store.records.patients import patients
 from medmost.store.transaction import Transaction, lock_exclusive
 from medmost.sync.commit import review_links
-from medmost.sync.pairs.authorization import expiry_of
+from medmost.sync.pairs.consents.authorization import expiry_of
 from medmost.sync.rereads.patient_links import is_one_patient, read_backlog
 from medmost.systems.adapter.paced_reads import PacedReads
 from medmost.translation import gettext as _

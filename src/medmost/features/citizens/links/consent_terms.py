@@ -17,11 +17,11 @@ from medmost.app import TEMPLATES_DIR
 from medmost.config import Config
 from medmost.config.defaults import CONSENT_TEMPLATE
 from medmost.config.settings import LegalSettings, RetentionSettings
-from medmost.domain.consent_scope import Scope
+from medmost.domain.consents.consent_scope import Scope
 from medmost.domain.errors import Fatal
 from medmost.domain.kinds import Kind
 from medmost.domain.record import Side
-from medmost.domain.requests import REQUEST
+from medmost.domain.requests.progress import REQUEST
 from medmost.features.citizens.links.consent_template import (
     LANGUAGES,
     Template,
@@ -34,7 +34,7 @@ from medmost.i18n.system_titles import custom_title
 from medmost.mapping.compiler import KindMapping
 from medmost.operations.base import Attention
 from medmost.store import settings
-from medmost.store.records import links
+from medmost.store.records.consents import links
 from medmost.store.transaction import Transaction
 from medmost.translation import gettext as _
 from medmost.translation import ngettext

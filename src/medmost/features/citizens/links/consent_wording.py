@@ -13,9 +13,9 @@ from datetime import date
 from functools import lru_cache
 from typing import Any, Final
 
-from medmost.domain.consent_dates import OPEN_LIMIT, without_dates
-from medmost.domain.consent_papers import TEXT_KEYS, wording
-from medmost.domain.identity import name_key
+from medmost.domain.consents.consent_dates import OPEN_LIMIT, without_dates
+from medmost.domain.consents.consent_papers import TEXT_KEYS, wording
+from medmost.domain.patients.identity import name_key
 from medmost.files.garbled_text import has_foreign_letter, other_readings
 from medmost.files.spreadsheets import is_error_value
 
@@ -146,7 +146,7 @@ def is_affirmative_status(text: str) -> bool:
 
 def is_current(text: str, today: date) -> bool:
     """Return whether a text states no term, or a readable term that it does not place outside `today`."""
-    from medmost.domain.consent_periods import read_period  # slow to import
+    from medmost.domain.consents.consent_periods import read_period  # slow to import
 
     period = read_period(text)
     return not period.is_unreadable and period.includes(today) and (period.signed or today) <= today

@@ -4,22 +4,24 @@ from typing import Any, Final
 
 import msgspec
 
-from medmost.domain.consent import AGE_SUSPENSIONS, Suspension
-from medmost.domain.consent_papers import papers_of, signing_day, without_added_keys
+from medmost.domain.consents.consent import AGE_SUSPENSIONS, Suspension
+from medmost.domain.consents.consent_papers import papers_of, signing_day, without_added_keys
 from medmost.domain.errors import Refused
-from medmost.domain.identity import Person, compare_with_consenter
+from medmost.domain.patients.identity import Person, compare_with_consenter
 from medmost.domain.record import POLICY
 from medmost.domain.values.normalize import policy_number
 from medmost.features.citizens.links import families
 from medmost.features.citizens.links.consent_wording import is_consent, is_garbled
-from medmost.store.records import links, pairs, patients
+from medmost.store.records import pairs
+from medmost.store.records.consents import links
+from medmost.store.records.patients import patients
 from medmost.store.transaction import Transaction
 from medmost.sync.commit import review_links
 from medmost.sync.matching.link_extension import compare_linked, extend_account_link
-from medmost.sync.pairs.authorization import expiry_of
-from medmost.sync.pairs.clinics import index_clinics
+from medmost.sync.pairs.consents.authorization import expiry_of
 from medmost.sync.pairs.context import Context
-from medmost.sync.pairs.policy_identity import is_deleted, person_on
+from medmost.sync.pairs.indexes.clinics import index_clinics
+from medmost.sync.pairs.patients.policy_identity import is_deleted, person_on
 from medmost.sync.rereads.patient_links import close_link
 from medmost.translation import Message
 from medmost.translation import gettext as _

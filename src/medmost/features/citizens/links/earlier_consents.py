@@ -7,16 +7,17 @@ import msgspec
 from msgspec.structs import replace
 
 from medmost.crypto.cipher import Cipher
-from medmost.domain.consent import LAST_DAY, SIGNING_DAY, WITHDRAWAL_DAY, has_term, moscow_date
-from medmost.domain.consent_papers import EXPLICIT, PREVIOUS, paper_key, without_added_keys
+from medmost.domain.consents.consent import LAST_DAY, SIGNING_DAY, WITHDRAWAL_DAY, has_term, moscow_date
+from medmost.domain.consents.consent_papers import EXPLICIT, PREVIOUS, paper_key, without_added_keys
 from medmost.domain.errors import Refused
 from medmost.features.citizens.links.create import has_paper
 from medmost.features.citizens.links.renewals import is_later, renewed
 from medmost.features.citizens.links.row_dates import NOT_IN_EFFECT
 from medmost.features.citizens.links.row_validation import ConsentRow
-from medmost.store.records import link_queries, links, patients
-from medmost.store.records.ended_consents import ConsentHistory, Paper
-from medmost.store.records.links import StoredLink
+from medmost.store.records.consents import link_queries, links
+from medmost.store.records.consents.ended_consents import ConsentHistory, Paper
+from medmost.store.records.consents.links import StoredLink
+from medmost.store.records.patients import patients
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context
 from medmost.translation import gettext as _

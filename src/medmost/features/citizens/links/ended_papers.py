@@ -3,17 +3,17 @@
 from contextlib import suppress
 
 from medmost.app import App
-from medmost.domain.consent import AGE_SUSPENSIONS
+from medmost.domain.consents.consent import AGE_SUSPENSIONS
 from medmost.domain.errors import Refused
 from medmost.features.citizens.links.earlier_consents import existing_links, with_listed_dates
 from medmost.features.citizens.links.row_validation import ConsentRow
 from medmost.features.citizens.links.schemas import ImportLinks
 from medmost.features.common.service import append_journal_entry
-from medmost.store.records import links
-from medmost.store.records.links import StoredLink
+from medmost.store.records.consents import links
+from medmost.store.records.consents.links import StoredLink
 from medmost.store.transaction import Transaction, lock_exclusive
 from medmost.sync.commit import review_links
-from medmost.sync.pairs.authorization import expiry_of
+from medmost.sync.pairs.consents.authorization import expiry_of
 from medmost.translation import Message
 from medmost.translation import gettext as _
 

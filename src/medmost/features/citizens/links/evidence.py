@@ -1,11 +1,12 @@
 """Explains a suspended link without revealing any values."""
 
-from medmost.domain.identity import ATTRIBUTES, Person
+from medmost.domain.patients.identity import ATTRIBUTES, Person
 from medmost.domain.record import BOTH, POLICY
-from medmost.store.records import links, pairs
+from medmost.store.records import pairs
+from medmost.store.records.consents import links
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context
-from medmost.sync.pairs.policy_identity import person_at
+from medmost.sync.pairs.patients.policy_identity import person_at
 
 
 def current_holders(tx: Transaction, context: Context, link: links.StoredLink) -> list[Person]:

@@ -8,14 +8,15 @@ import secrets
 from collections.abc import Iterable
 from typing import Any
 
-from medmost.domain.consent import SIGNING_DAY, AgeLimits, age
-from medmost.domain.consent_papers import paper_consented_at
-from medmost.domain.identity import Person, compare_with_consenter
+from medmost.domain.consents.consent import SIGNING_DAY, AgeLimits, age
+from medmost.domain.consents.consent_papers import paper_consented_at
+from medmost.domain.patients.identity import Person, compare_with_consenter
 from medmost.domain.values import parse
 from medmost.features.citizens.links.matching import person_of_holder
 from medmost.store.history import journal
-from medmost.store.records import links, patients
-from medmost.store.records.links import StoredLink
+from medmost.store.records.consents import links
+from medmost.store.records.consents.links import StoredLink
+from medmost.store.records.patients import patients
 from medmost.store.transaction import Transaction, lock_exclusive
 from medmost.sync.pairs.context import Context
 from medmost.systems.gosuslugi.policy_holders import EsiaPolicyHolder

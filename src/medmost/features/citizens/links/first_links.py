@@ -6,16 +6,18 @@ from collections.abc import Sequence
 from medmost.domain.reasons import is_held
 from medmost.domain.record import POLICY
 from medmost.features.citizens.links.create import LinkRequest
-from medmost.store.records import link_queries, links, pairs, patients
-from medmost.store.records.links import StoredLink
+from medmost.store.records import pairs
+from medmost.store.records.consents import link_queries, links
+from medmost.store.records.consents.links import StoredLink
 from medmost.store.records.pairs import PairRow
+from medmost.store.records.patients import patients
 from medmost.store.transaction import Transaction, lock_exclusive
 from medmost.sync.commit import compare_policies
 from medmost.sync.identity.link_review import LinkReview
 from medmost.sync.identity.policy_matching import with_similar_policies
-from medmost.sync.pairs.clinics import index_clinics
 from medmost.sync.pairs.context import Context
-from medmost.sync.pairs.policy_identity import is_deleted
+from medmost.sync.pairs.indexes.clinics import index_clinics
+from medmost.sync.pairs.patients.policy_identity import is_deleted
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 
 

@@ -5,16 +5,17 @@ from typing import Any
 
 import msgspec
 
-from medmost.domain.consent import AGE_SUSPENSIONS, LAST_DAY, Suspension
-from medmost.domain.consent_papers import paper_day, papers_of, same_paper
+from medmost.domain.consents.consent import AGE_SUSPENSIONS, LAST_DAY, Suspension
+from medmost.domain.consents.consent_papers import paper_day, papers_of, same_paper
 from medmost.domain.errors import Refused
 from medmost.features.citizens.links.create import LinkRequest
 from medmost.features.citizens.links.row_validation import ConsentRow
-from medmost.store.records import links, patients
-from medmost.store.records.links import StoredLink
+from medmost.store.records.consents import links
+from medmost.store.records.consents.links import StoredLink
+from medmost.store.records.patients import patients
 from medmost.store.transaction import Transaction
 from medmost.sync.identity.link_review import SUSPENDED
-from medmost.sync.pairs.authorization import expiry_of
+from medmost.sync.pairs.consents.authorization import expiry_of
 from medmost.sync.pairs.context import Context
 from medmost.translation import Message
 from medmost.translation import gettext as _

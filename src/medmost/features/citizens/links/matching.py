@@ -1,14 +1,22 @@
 """Verification that the owner of a Gosuslugi account is the holder of a policy in EMIAS.
 
-The policy number, the birth date and one more identifier must match, according to `domain.identity`. The
-reasons for a mismatch must not be disclosed, because they would help an attacker guess the details.
+The policy number, the birth date and one more identifier must match, according to `domain.patients.identity`.
+The reasons for a mismatch must not be disclosed, because they would help an attacker guess the details.
 """
 
-from medmost.domain.identity import IdentityVerdict, Person, person_of, same_person, same_person_by_identity
+from medmost.domain.patients.identity import (
+    IdentityVerdict,
+    Person,
+    person_of,
+    same_person,
+    same_person_by_identity,
+)
 from medmost.domain.record import POLICY, Fields, Side
 from medmost.domain.states import PairState
 from medmost.store.database import Database
-from medmost.store.records import links, pairs, patients
+from medmost.store.records import pairs
+from medmost.store.records.consents import links
+from medmost.store.records.patients import patients
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context
 from medmost.systems.contract import System

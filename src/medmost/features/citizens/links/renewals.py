@@ -6,14 +6,15 @@ restore. It also retains the replaced papers, so that none of them counts as new
 
 from typing import Any
 
-from medmost.domain.consent import moscow_date
-from medmost.domain.consent_papers import PREVIOUS, paper_day
-from medmost.domain.identity import compare_with_consenter
+from medmost.domain.consents.consent import moscow_date
+from medmost.domain.consents.consent_papers import PREVIOUS, paper_day
+from medmost.domain.patients.identity import compare_with_consenter
 from medmost.features.citizens.links.create import LinkRequest, stored_holder
-from medmost.store.records import links, patients
-from medmost.store.records.links import StoredLink
+from medmost.store.records.consents import links
+from medmost.store.records.consents.links import StoredLink
+from medmost.store.records.patients import patients
 from medmost.store.transaction import Transaction
-from medmost.sync.pairs.authorization import expiry_of
+from medmost.sync.pairs.consents.authorization import expiry_of
 from medmost.sync.pairs.context import Context
 
 

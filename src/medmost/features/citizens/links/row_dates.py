@@ -6,9 +6,9 @@ from datetime import date
 from itertools import chain
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
-from medmost.domain.consent import LAST_DAY, SIGNING_DAY, UNTIL_AGE
-from medmost.domain.consent_dates import latest_date, states_no_date
-from medmost.domain.consent_papers import paper_day, paper_key, signing_day, wording
+from medmost.domain.consents.consent import LAST_DAY, SIGNING_DAY, UNTIL_AGE
+from medmost.domain.consents.consent_dates import latest_date, states_no_date
+from medmost.domain.consents.consent_papers import paper_day, paper_key, signing_day, wording
 from medmost.domain.errors import Refused
 from medmost.domain.values import parse
 from medmost.features.citizens.links.consent_wording import (
@@ -20,7 +20,7 @@ from medmost.features.citizens.links.consent_wording import (
 from medmost.translation import gettext as _
 
 if TYPE_CHECKING:
-    from medmost.domain.consent_periods import Period
+    from medmost.domain.consents.consent_periods import Period
 
 NOT_IN_EFFECT: Final = "MM-LINK-CONSENT"
 OUTSIDE_PERIOD: Final = _("the consent has expired or has not started yet")
@@ -56,7 +56,7 @@ def account_of(row: Row) -> str:
 
 def listed_consent(row: Row, today: date) -> ListedConsent:
     """Return the row's consent. Raises Refused if it has ended or a date is invalid."""
-    from medmost.domain.consent_periods import read_period  # slow to import
+    from medmost.domain.consents.consent_periods import read_period  # slow to import
 
     if not states_no_date(cell(row, "withdrawn_on")):
         raise Refused(NOT_IN_EFFECT, _("the list shows this consent as withdrawn"), field="withdrawn_on")
@@ -99,7 +99,7 @@ def listed_consent(row: Row, today: date) -> ListedConsent:
 
 def misread_terms(row: Row, consent: dict[str, Any]) -> dict[str, Any]:
     """Return the last day and the age limit that result only from taking another period for the term."""
-    from medmost.domain.consent_periods import misread_period  # slow to import
+    from medmost.domain.consents.consent_periods import misread_period  # slow to import
 
     columns = [cell(row, "expires_on"), *(row.get("terms") or ())]
     periods = [misread_period(text, is_term=True) for text in columns]

@@ -8,10 +8,10 @@ import msgspec
 import orjson
 
 from medmost.app import App
-from medmost.domain.consent import AgeLimits, Suspension, age, age_suspension, moscow_date
-from medmost.domain.consent_papers import paper_consented_at
+from medmost.domain.consents.consent import AgeLimits, Suspension, age, age_suspension, moscow_date
+from medmost.domain.consents.consent_papers import paper_consented_at
 from medmost.domain.errors import MedmostError, Refused, Unusable
-from medmost.domain.identity import person_of
+from medmost.domain.patients.identity import person_of
 from medmost.domain.record import POLICY, Side
 from medmost.domain.states import Presence
 from medmost.domain.values import parse
@@ -26,8 +26,10 @@ from medmost.features.citizens.links.row_dates import (
     misread_terms,
 )
 from medmost.i18n.system_titles import apply_system_titles
-from medmost.store.records import links, pairs, patients
-from medmost.store.records.ended_consents import Paper
+from medmost.store.records import pairs
+from medmost.store.records.consents import links
+from medmost.store.records.consents.ended_consents import Paper
+from medmost.store.records.patients import patients
 from medmost.store.transaction import Transaction
 from medmost.systems.adapter.system import DeclarativeSystem
 from medmost.translation import gettext as _

@@ -6,8 +6,8 @@ from functools import partial
 from msgspec import UNSET
 
 from medmost.app import App
-from medmost.domain.consent import LAST_DAY, SIGNING_DAY, UNTIL_AGE, Suspension
-from medmost.domain.consent_papers import without_added_keys, wording
+from medmost.domain.consents.consent import LAST_DAY, SIGNING_DAY, UNTIL_AGE, Suspension
+from medmost.domain.consents.consent_papers import without_added_keys, wording
 from medmost.domain.errors import Fatal
 from medmost.domain.reasons import similar_linked_policy
 from medmost.domain.values import parse
@@ -35,7 +35,8 @@ from medmost.operations.effects import Effect, Loss
 from medmost.operations.rights import Right
 from medmost.operations.viewer import viewer_may
 from medmost.store.controls import task_items
-from medmost.store.records import links, patients
+from medmost.store.records.consents import links
+from medmost.store.records.patients import patients
 from medmost.store.transaction import Transaction
 from medmost.sync.commit import compare_policies
 from medmost.sync.engine.recovery import withdraw_durably

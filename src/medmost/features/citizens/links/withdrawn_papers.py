@@ -5,9 +5,16 @@ from datetime import date, datetime, time
 from typing import Any, Final
 
 from medmost.app import App
-from medmost.domain.consent import AGE_SUSPENSIONS, WITHDRAWAL_DAY, Suspension, moscow_date
-from medmost.domain.consent_dates import latest_date
-from medmost.domain.consent_papers import TEXT_KEYS, paper_day, paper_key, papers_of, signing_day, wording
+from medmost.domain.consents.consent import AGE_SUSPENSIONS, WITHDRAWAL_DAY, Suspension, moscow_date
+from medmost.domain.consents.consent_dates import latest_date
+from medmost.domain.consents.consent_papers import (
+    TEXT_KEYS,
+    paper_day,
+    paper_key,
+    papers_of,
+    signing_day,
+    wording,
+)
 from medmost.domain.values import parse
 from medmost.domain.values.moscow_time import MOSCOW
 from medmost.features.citizens.links.families import is_childs_paper
@@ -15,11 +22,12 @@ from medmost.features.citizens.links.row_dates import Row, account_of, cell, sta
 from medmost.features.citizens.links.schemas import ImportLinks
 from medmost.features.common.service import append_journal_entry
 from medmost.files.spreadsheets import is_error_value
-from medmost.store.records import ended_consents, link_counts, links, patients
-from medmost.store.records.links import StoredLink
+from medmost.store.records.consents import ended_consents, link_counts, links
+from medmost.store.records.consents.links import StoredLink
+from medmost.store.records.patients import patients
 from medmost.store.transaction import Transaction, lock_exclusive
 from medmost.sync.commit import review_links
-from medmost.sync.pairs.authorization import expiry_of
+from medmost.sync.pairs.consents.authorization import expiry_of
 from medmost.sync.pairs.context import Context
 
 _MAX_NOTICE_DAYS: Final = 366

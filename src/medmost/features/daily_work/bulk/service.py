@@ -56,8 +56,10 @@ from medmost.operations.effects import ASK, Damage, Effect, Loss, Unconfirmed, t
 from medmost.store.controls import bulk_proposals
 from medmost.store.controls.bulk_proposals import RELEASE_ACTION
 from medmost.store.controls.bulk_proposals import BulkProposal as StoredBulk
-from medmost.store.records import causes, conflicts, deliveries, pairs
+from medmost.store.records import conflicts, pairs
 from medmost.store.records.conflicts import StoredConflict
+from medmost.store.records.indexes import causes
+from medmost.store.records.outbox import deliveries
 from medmost.store.transaction import Transaction
 from medmost.translation import gettext as _
 

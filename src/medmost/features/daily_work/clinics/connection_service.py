@@ -44,9 +44,9 @@ from medmost.store.controls.clinic_connections import (
     Proposal,
 )
 from medmost.store.history import clinic_activity, journal
-from medmost.store.records import clinics
+from medmost.store.records.indexes import clinics
 from medmost.store.transaction import Transaction, lock_exclusive
-from medmost.sync.pairs.clinics import REVIEW_STATES
+from medmost.sync.pairs.indexes.clinics import REVIEW_STATES
 from medmost.sync.rereads.connections import plan_next_batch
 from medmost.translation import Message, join, verbatim
 from medmost.translation import gettext as _

@@ -23,11 +23,13 @@ from medmost.features.daily_work.tasks.store import Problem
 from medmost.features.records.pairs.display import on_display
 from medmost.features.records.pairs.error_texts import declined_text
 from medmost.features.records.pairs.service import pair_lines
-from medmost.store.records import audit_findings, causes, deliveries
-from medmost.store.records.causes import PairCause
-from medmost.store.records.deliveries import Delivery
+from medmost.store.records import audit_findings
+from medmost.store.records.indexes import causes
+from medmost.store.records.indexes.causes import PairCause
+from medmost.store.records.outbox import deliveries
+from medmost.store.records.outbox.deliveries import Delivery
 from medmost.store.records.pairs import PairRow
-from medmost.sync.pairs.authorization import visibility_of
+from medmost.sync.pairs.consents.authorization import visibility_of
 from medmost.sync.pairs.working_set import WorkingSet
 
 _DELIVERED: Final = ("both", "registered", "portal_only")

@@ -5,9 +5,9 @@ from collections.abc import Callable
 from typing import Final
 
 from medmost.app import App
-from medmost.domain.attribution import UNKNOWN_START, all_same
 from medmost.domain.errors import Fatal, Transient
-from medmost.domain.identity import Person, person_of
+from medmost.domain.patients.attribution import UNKNOWN_START, all_same
+from medmost.domain.patients.identity import Person, person_of
 from medmost.domain.record import POLICY, Side
 from medmost.domain.states import View
 from medmost.domain.visibility import Consent
@@ -30,11 +30,14 @@ from medmost.features.daily_work.status.collect import status
 from medmost.features.records.pairs.search import find_pair_ids
 from medmost.features.records.pairs.service import pair_lines
 from medmost.operations.viewer import disclose
-from medmost.store.records import backlog, cursors, links, number_assignments, pairs, patients
-from medmost.store.records.links import StoredLink
+from medmost.store.records import pairs
+from medmost.store.records.consents import backlog, links
+from medmost.store.records.consents.links import StoredLink
 from medmost.store.records.pairs import PairRow
+from medmost.store.records.patients import number_assignments, patients
+from medmost.store.records.reads import cursors
 from medmost.store.transaction import Transaction
-from medmost.sync.pairs.authorization import consent_of
+from medmost.sync.pairs.consents.authorization import consent_of
 from medmost.sync.pairs.working_set import WorkingSet
 from medmost.sync.rereads.patient_links import personal_kinds, read_backlog
 from medmost.translation import Message

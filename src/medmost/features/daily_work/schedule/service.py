@@ -22,7 +22,7 @@ from medmost.features.rollout.stages import pause_store
 from medmost.features.rollout.stages.pause_store import pause_details
 from medmost.logging import mask_user_text
 from medmost.operations.effects import Effect
-from medmost.store.records import cursors, inbox
+from medmost.store.records.reads import cursors, inbox
 from medmost.store.transaction import Transaction
 from medmost.sync.engine import live_settings
 from medmost.sync.engine.live_settings import Override

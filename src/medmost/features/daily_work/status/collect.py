@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING, Any
 from msgspec import structs
 
 from medmost.domain.kinds import Kind
-from medmost.domain.marks import RESULT
 from medmost.domain.record import BOTH, Side
+from medmost.domain.results.marks import RESULT
 from medmost.domain.rollout.stages import Stage
 from medmost.domain.routes import RouteName, Streak
 from medmost.domain.states import PairState
@@ -46,18 +46,12 @@ from medmost.store.controls import stages as kind_stages
 from medmost.store.database import Reader, reading_on
 from medmost.store.history import channel_successes, incidents, stale_lists, streaks
 from medmost.store.leader import count_leases
-from medmost.store.records import (
-    audit_findings,
-    backlog,
-    conflicts,
-    cursors,
-    deliveries,
-    link_counts,
-    pair_queries,
-    set_aside,
-    unknown_keys,
-)
+from medmost.store.records import audit_findings, conflicts, pair_queries
 from medmost.store.records import counts as state_counts
+from medmost.store.records.consents import backlog, link_counts
+from medmost.store.records.indexes import unknown_keys
+from medmost.store.records.outbox import deliveries, set_aside
+from medmost.store.records.reads import cursors
 from medmost.store.transaction import Transaction
 from medmost.systems.contract import Health
 

@@ -7,7 +7,7 @@ from medmost.i18n.names import iso
 from medmost.operations.base import Attention
 from medmost.store.controls import stages
 from medmost.store.history import incidents, lost_webhooks
-from medmost.store.records import cursors
+from medmost.store.records.reads import cursors
 from medmost.store.transaction import Transaction
 
 

@@ -24,8 +24,9 @@ from medmost.features.rollout.double_entry.access import may_review
 from medmost.store.channels import documents
 from medmost.store.controls import bulk_proposals, comparisons, mapping_versions, safety_stops, trials
 from medmost.store.history import activity, incidents, journal, throughput
-from medmost.store.records import conflicts, deliveries
+from medmost.store.records import conflicts
 from medmost.store.records import counts as state_counts
+from medmost.store.records.outbox import deliveries
 from medmost.store.transaction import Transaction
 from medmost.sync.remapping.mapping_amendments import amendments
 

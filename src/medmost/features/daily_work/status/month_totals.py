@@ -13,7 +13,7 @@ from medmost.features.daily_work.tasks import snapshot
 from medmost.store.database import Reader, reading_on
 from medmost.store.history import incidents, monthly_counts
 from medmost.store.history.monthly_counts import RETENTION_MONTHS, Figure, Key, month_of, start_of
-from medmost.store.records import link_counts
+from medmost.store.records.consents import link_counts
 from medmost.store.transaction import Transaction
 
 SAMPLE_SECONDS: Final = 60.0

@@ -18,8 +18,8 @@ from medmost.domain.wait_reasons import WaitReason
 from medmost.store import settings
 from medmost.store.controls import stages
 from medmost.store.history import events, incidents, streaks
-from medmost.store.records import deliveries
-from medmost.store.records.deliveries import Delivery
+from medmost.store.records.outbox import deliveries
+from medmost.store.records.outbox.deliveries import Delivery
 from medmost.store.transaction import Transaction
 from medmost.sync.outbound.route_progress import write_route
 

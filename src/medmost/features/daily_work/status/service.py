@@ -5,8 +5,8 @@ from collections import Counter
 
 from medmost.app import App
 from medmost.domain.errors import Fatal
-from medmost.domain.marks import RESULT
 from medmost.domain.record import Side
+from medmost.domain.results.marks import RESULT
 from medmost.features.citizens.links.bulk_import_service import link_waiting
 from medmost.features.common.service import resolve_kinds
 from medmost.features.daily_work.status.collect import current_status
@@ -15,7 +15,7 @@ from medmost.features.daily_work.status.schemas import ShowStatus, Status, SyncN
 from medmost.features.rollout.stages.monitor import TrialMonitor
 from medmost.operations.progress import Progress
 from medmost.store.database import timed_read
-from medmost.store.records import deliveries
+from medmost.store.records.outbox import deliveries
 from medmost.sync.engine.repeated_sentences import RepeatedSentences
 from medmost.sync.inbound.poll import PollResult
 from medmost.sync.remapping.end_dates import apply_end_dates

@@ -7,7 +7,8 @@ from typing import Final
 from medmost.domain.kinds import Kind
 from medmost.domain.record import Side
 from medmost.domain.states import PairState, Presence
-from medmost.store.records import causes, pairs, refs
+from medmost.store.records import pairs, refs
+from medmost.store.records.indexes import causes
 from medmost.store.transaction import Transaction
 
 SAMPLE_SIZE: Final = 1000

@@ -5,8 +5,7 @@ from enum import StrEnum, auto
 from typing import Any, Final, NamedTuple
 
 from medmost.auth.roles import RIGHTS, Role
-from medmost.domain.consent import Suspension
-from medmost.domain.marks import RESULT
+from medmost.domain.consents.consent import Suspension
 from medmost.domain.reasons import (
     CLINIC_FILE,
     FORMER_DOCTOR_CODE,
@@ -20,7 +19,8 @@ from medmost.domain.reasons import (
     Reason,
 )
 from medmost.domain.record import POLICY, Side
-from medmost.domain.requests import REQUEST
+from medmost.domain.requests.progress import REQUEST
+from medmost.domain.results.marks import RESULT
 from medmost.domain.states import Loss
 from medmost.features.daily_work.tasks.schemas import Task
 from medmost.features.federal.documents.remd import error_table

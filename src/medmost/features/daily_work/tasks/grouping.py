@@ -9,7 +9,7 @@ from typing import Final, NamedTuple
 from msgspec import structs
 
 from medmost.auth.roles import Role
-from medmost.domain.consent import Suspension
+from medmost.domain.consents.consent import Suspension
 from medmost.domain.kinds import DOUBLE_ENTRY_KINDS
 from medmost.domain.reasons import CLINIC_FILE
 from medmost.domain.record import POLICY, Side
@@ -35,8 +35,8 @@ from medmost.features.daily_work.tasks.schemas import CauseCount, Task, TaskCoun
 from medmost.features.daily_work.tasks.store import Group, Problem, Selection
 from medmost.store.controls import drift
 from medmost.store.filters import RecordFilter
-from medmost.store.records import clinics
-from medmost.store.records.causes import PairCause
+from medmost.store.records.indexes import clinics
+from medmost.store.records.indexes.causes import PairCause
 from medmost.store.records.visible_records import VisibleRecords
 from medmost.store.transaction import Transaction
 

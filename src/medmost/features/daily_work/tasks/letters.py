@@ -9,7 +9,7 @@ from typing import Final
 from msgspec import UNSET, structs
 
 from medmost.app import TEMPLATES_DIR, App
-from medmost.domain.consent import Suspension
+from medmost.domain.consents.consent import Suspension
 from medmost.domain.errors import Fatal
 from medmost.domain.merge import WHOLE_RECORD
 from medmost.domain.reasons import RESTRICTING, reasons_of
@@ -46,10 +46,11 @@ from medmost.i18n.names import Lang, system_name
 from medmost.logging import mask
 from medmost.mapping.invalid_values import field_rules
 from medmost.store.channels import citizen_reports, policy_checks
-from medmost.store.records import conflicts, links, pairs
+from medmost.store.records import conflicts, pairs
+from medmost.store.records.consents import links
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
-from medmost.sync.pairs.clinics import clinic_of_listed
+from medmost.sync.pairs.indexes.clinics import clinic_of_listed
 from medmost.translation import gettext as _
 
 REPORT_CAUSES: Final = ("report", "disputed", "confirmed_error", "disowned")

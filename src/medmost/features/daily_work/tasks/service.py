@@ -59,12 +59,14 @@ from medmost.store.controls import drift, held_changes, hold_scopes, safety_stop
 from medmost.store.controls.safety_stops import SafetyStopRow
 from medmost.store.controls.task_items import ACCEPTED
 from medmost.store.history import journal
-from medmost.store.records import causes, links, outdated_copies, pairs, sentences
+from medmost.store.records import outdated_copies, pairs
+from medmost.store.records.consents import links
+from medmost.store.records.indexes import causes, sentences
 from medmost.store.transaction import Transaction, lock_exclusive
 from medmost.sync.commit import finish
 from medmost.sync.engine.repeated_sentences import RepeatedSentences, text_and_clinic
 from medmost.sync.identity import releases
-from medmost.sync.pairs.specimen_notes import hidden_note_digests
+from medmost.sync.pairs.results.specimen_notes import hidden_note_digests
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.translation import Message
 from medmost.translation import gettext as _

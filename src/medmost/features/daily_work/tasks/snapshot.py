@@ -13,7 +13,7 @@ from medmost.features.daily_work.tasks.grouping import TaskGroups
 from medmost.features.daily_work.tasks.schemas import TaskCounts
 from medmost.store.records import outdated_copies
 from medmost.store.transaction import Transaction
-from medmost.sync.pairs.forwarded_bookings import forwarded_kinds
+from medmost.sync.pairs.appointments.forwarded_bookings import forwarded_kinds
 
 if TYPE_CHECKING:  # `medmost status` starts without importing the engine
     from medmost.sync.engine.engine import Engine

@@ -7,7 +7,7 @@ and ends for an item when that item's cause ends.
 from collections.abc import Collection, Iterable, Sequence
 from typing import Any, Final, NamedTuple
 
-from medmost.domain.insurance import DIFFERENCES
+from medmost.domain.patients.insurance import DIFFERENCES
 from medmost.domain.record import Side
 from medmost.domain.wait_reasons import WaitReason
 from medmost.features.daily_work.tasks.causes import CAUSES, CRITICAL, SENTENCE, SEVERITIES
@@ -15,8 +15,9 @@ from medmost.store.channels.documents import OVERDUE_AFTER_SECONDS
 from medmost.store.controls.task_items import ACCEPTED
 from medmost.store.controls.task_notes import ItemKey
 from medmost.store.controls.trials import PATIENCE_SETTING
-from medmost.store.records import audit_findings, sentences
-from medmost.store.records.deliveries import AWAITS_PAPER, IS_FAILED
+from medmost.store.records import audit_findings
+from medmost.store.records.indexes import sentences
+from medmost.store.records.outbox.deliveries import AWAITS_PAPER, IS_FAILED
 from medmost.store.transaction import Transaction, query_in
 
 URGENT: Final = SEVERITIES.index(CRITICAL)
@@ -115,7 +116,7 @@ def _covers(table: str) -> str:
 
 
 class Problem(NamedTuple):
-    """A cause in one data type. See `store.records.causes.PairCause` for the detail."""
+    """A cause in one data type. See `store.records.indexes.causes.PairCause` for the detail."""
 
     cause: str
     kind: str

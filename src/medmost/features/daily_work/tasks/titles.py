@@ -4,7 +4,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
 
 from medmost.app import App
-from medmost.domain.consent import Suspension
+from medmost.domain.consents.consent import Suspension
 from medmost.domain.record import Side
 from medmost.features.common.service import field_title, kind_title
 from medmost.features.daily_work.tasks.causes import (

@@ -16,7 +16,7 @@ import msgspec
 import structlog
 
 from medmost.domain import routes
-from medmost.domain.bookable import OBSTACLE_CODES
+from medmost.domain.appointments.bookable import OBSTACLE_CODES
 from medmost.domain.errors import Refused
 from medmost.domain.reasons import is_held
 from medmost.domain.record import POLICY, Fields, Side
@@ -34,7 +34,7 @@ from medmost.store.controls import stages as kind_stages
 from medmost.store.database import Database
 from medmost.store.history import incidents, journal, streaks
 from medmost.store.records import pairs, refs
-from medmost.store.records.deliveries import Delivery
+from medmost.store.records.outbox.deliveries import Delivery
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction, lock_keys
 from medmost.sync.inbound.ingest import delivery_topics
@@ -42,8 +42,8 @@ from medmost.sync.outbound.claim import claim
 from medmost.sync.outbound.deliver import Deliverer
 from medmost.sync.outbound.results import apply_results
 from medmost.sync.outbound.send import OutboundRequest, Outcome
-from medmost.sync.pairs.authorization import visibility_of
-from medmost.sync.pairs.availability import to_timestamp
+from medmost.sync.pairs.appointments.availability import to_timestamp
+from medmost.sync.pairs.consents.authorization import visibility_of
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.replan import identifying_fields
 from medmost.sync.pairs.working_set import WorkingSet

@@ -5,7 +5,7 @@ from typing import Any, Final
 
 import msgspec
 
-from medmost.domain.read_purposes import CITIZEN_REQUEST
+from medmost.domain.reads.read_purposes import CITIZEN_REQUEST
 from medmost.domain.record import Doc, Fields, Observation, Side
 from medmost.domain.values.moscow_time import MOSCOW
 from medmost.store.records import pairs

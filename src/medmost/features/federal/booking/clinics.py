@@ -13,7 +13,7 @@ from medmost.store.channels import availability
 from medmost.store.channels.availability import Offer
 from medmost.store.records import pairs
 from medmost.store.transaction import Transaction
-from medmost.sync.pairs.booking_terms import closed_organizations
+from medmost.sync.pairs.appointments.booking_terms import closed_organizations
 from medmost.sync.pairs.context import Context
 
 CACHE_SECONDS: Final = 10.0

@@ -7,16 +7,16 @@ from typing import Final
 
 import msgspec
 
+from medmost.domain.appointments.specialties import CODINGS, POST, specialty_key
 from medmost.domain.errors import Refused
 from medmost.domain.record import Fields, Side
-from medmost.domain.specialties import CODINGS, POST, specialty_key
 from medmost.features.federal.booking.posts import Post, Posts, load_posts
 from medmost.store.channels import availability
 from medmost.store.database import Database
 from medmost.store.transaction import Transaction
-from medmost.sync.pairs.booking_terms import last_known
+from medmost.sync.pairs.appointments.booking_terms import last_known
 from medmost.sync.pairs.context import Context
-from medmost.sync.pairs.directory import ORGANIZATION
+from medmost.sync.pairs.organizations.directory import ORGANIZATION
 from medmost.systems.contract import System
 
 _NOT_THE_BUILDING: Final = re.compile(

@@ -8,9 +8,9 @@ from typing import Final
 
 import msgspec
 
+from medmost.domain.appointments.specialties import ROLE, Specialty
 from medmost.domain.errors import Fatal
 from medmost.domain.record import Side
-from medmost.domain.specialties import ROLE, Specialty
 from medmost.domain.values.parse import plain_number
 from medmost.files.spreadsheets import SheetRow, Table, plain_name, read_table
 from medmost.mapping.crosswalk import load_crosswalks, parse_crosswalk, read_rows, table_error

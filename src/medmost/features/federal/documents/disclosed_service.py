@@ -5,10 +5,10 @@ from functools import partial
 from typing import Final, NamedTuple
 
 from medmost.app import App
-from medmost.domain.marks import RESULT
 from medmost.domain.placeholders import HELD
 from medmost.domain.reasons import RESTRICTING, reasons_of
 from medmost.domain.record import Doc, Pair, Reading, Side
+from medmost.domain.results.marks import RESULT
 from medmost.domain.states import DocumentState
 from medmost.features.federal.documents.cda.parse import organization_and_patient
 from medmost.features.federal.documents.schemas import (
@@ -21,11 +21,11 @@ from medmost.features.federal.documents.signing_queue import fields_to_send
 from medmost.mapping.restrictions import read_copy, sentences_in
 from medmost.store.channels import documents
 from medmost.store.channels.documents import StoredDocument
-from medmost.store.records import sentences
+from medmost.store.records.indexes import sentences
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context
-from medmost.sync.pairs.disclosures import has_hidden_note, shared_specimens
-from medmost.sync.pairs.kept_copies import sentence_digests, sentence_ids
+from medmost.sync.pairs.results.disclosures import has_hidden_note, shared_specimens
+from medmost.sync.pairs.results.kept_copies import sentence_digests, sentence_ids
 from medmost.sync.pairs.working_set import WorkingSet
 from medmost.systems.contract import ComposesRecords
 from medmost.systems.http.limits import request_purpose

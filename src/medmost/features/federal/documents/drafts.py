@@ -48,8 +48,9 @@ from medmost.mapping import load_mappings
 from medmost.mapping.doctor_marks import doctor_has_left, has_several_posts
 from medmost.mapping.local_codes import report_codes, row_codes
 from medmost.store.channels import documents
-from medmost.store.records import pairs, patients
+from medmost.store.records import pairs
 from medmost.store.records.pairs import PairRow
+from medmost.store.records.patients import patients
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context
 from medmost.systems.fhir.normalize.patient import type_by_number

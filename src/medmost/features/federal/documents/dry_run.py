@@ -15,7 +15,7 @@ from medmost.features.federal.documents.visibility import document_kinds
 from medmost.features.rollout.stages.schemas import DocumentLack, PlannedCounts
 from medmost.store import settings
 from medmost.store.controls import stages as kind_stages
-from medmost.store.records import deliveries
+from medmost.store.records.outbox import deliveries
 from medmost.store.transaction import Transaction
 from medmost.sync.engine.engine import Engine
 

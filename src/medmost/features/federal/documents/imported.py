@@ -13,11 +13,12 @@ from medmost.features.federal.documents.signatures import Signature, validate_si
 from medmost.features.federal.documents.signing_queue import UNSENT, document_uid
 from medmost.store.channels import documents
 from medmost.store.channels.documents import DocumentContents, StoredDocument
-from medmost.store.records import links, patients
+from medmost.store.records.consents import links
 from medmost.store.records.pairs import PairRow
+from medmost.store.records.patients import patients
 from medmost.store.transaction import Transaction
-from medmost.sync.pairs.clinics import index_clinics
 from medmost.sync.pairs.context import Context
+from medmost.sync.pairs.indexes.clinics import index_clinics
 from medmost.systems.contract import SignedFile
 from medmost.translation import Message
 from medmost.translation import gettext as _

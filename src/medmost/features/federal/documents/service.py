@@ -39,8 +39,9 @@ from medmost.operations.rights import Right
 from medmost.operations.viewer import disclose, viewer_may
 from medmost.store.channels import documents
 from medmost.store.channels.documents import DocumentFilter, StoredDocument
-from medmost.store.records import pairs, patients
+from medmost.store.records import pairs
 from medmost.store.records.pairs import PairRow
+from medmost.store.records.patients import patients
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.replan import identifying_fields
 from medmost.sync.pairs.working_set import WorkingSet

@@ -29,15 +29,16 @@ from medmost.store.channels import documents
 from medmost.store.channels.documents import DocumentContents, StoredDocument
 from medmost.store.database import Database
 from medmost.store.history import journal
-from medmost.store.records import pairs, wakeups
+from medmost.store.records import pairs
+from medmost.store.records.outbox import wakeups
 from medmost.store.records.pairs import PairRow
 from medmost.store.repeated_reads import sharing_reads
 from medmost.store.transaction import Transaction
 from medmost.sync.commit import finish
 from medmost.sync.identity import releases
 from medmost.sync.outbound.attempt import has_outdated_write
-from medmost.sync.pairs.clinics import index_clinics
 from medmost.sync.pairs.context import Context
+from medmost.sync.pairs.indexes.clinics import index_clinics
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.systems.contract import Write

@@ -8,7 +8,7 @@ import orjson
 from medmost.domain.record import Side
 from medmost.domain.wait_reasons import TEMPLATE_ERROR
 from medmost.store import settings
-from medmost.store.records import deliveries
+from medmost.store.records.outbox import deliveries
 from medmost.store.transaction import Transaction
 from medmost.translation import Message
 

@@ -11,7 +11,7 @@ import msgspec
 from medmost.app import TEMPLATES_DIR
 from medmost.config import Config
 from medmost.domain.errors import Fatal, Refused, Transient
-from medmost.domain.insurance import RegisteredPerson, RegisteredPolicy
+from medmost.domain.patients.insurance import RegisteredPerson, RegisteredPolicy
 from medmost.features.federal.insurance.statuses import Statuses, load_statuses
 from medmost.systems.http.aiohttp_transport import AiohttpTransport, system_connection_options
 from medmost.systems.http.transport import HttpRequest, NoResponse, Transport

@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from medmost.domain.insurance import (
+from medmost.domain.patients.insurance import (
     DIFFERENCES,
     Comparison,
     RegisteredPerson,
@@ -17,13 +17,13 @@ from medmost.store.channels import policy_checks
 from medmost.store.channels.policy_checks import PolicyCheck
 from medmost.store.history import channel_successes, events, journal
 from medmost.store.records import pairs
-from medmost.store.records.links import patient_index
+from medmost.store.records.consents.links import patient_index
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.matching.link_checks import report_death
 from medmost.sync.matching.link_extension import extend_confirmed_link
 from medmost.sync.pairs.context import Context
-from medmost.sync.pairs.policy_changes import digest_of, expedite_checks
+from medmost.sync.pairs.patients.policy_changes import digest_of, expedite_checks
 
 DIFFERS: Final = "MM-FERZL-DIFFERS"
 UNKNOWN_STATUS: Final = "MM-FERZL-STATUS"

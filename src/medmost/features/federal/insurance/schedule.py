@@ -1,8 +1,8 @@
 """Schedule ФЕРЗЛ queries.
 
 Every linked patient is checked periodically, and sooner after a change, but at most once a day. The engine
-reacts to changed policies (`sync.pairs.policy_changes`). A daily sweep finds the changes that were stored by
-a process without ФЕРЗЛ.
+reacts to changed policies (`sync.pairs.patients.policy_changes`). A daily sweep finds the changes that were
+stored by a process without ФЕРЗЛ.
 """
 
 from typing import Final, Literal
@@ -10,8 +10,8 @@ from uuid import uuid4
 
 import msgspec
 
-from medmost.domain.consent import Suspension
-from medmost.domain.identity import ATTRIBUTES
+from medmost.domain.consents.consent import Suspension
+from medmost.domain.patients.identity import ATTRIBUTES
 from medmost.domain.reasons import is_held
 from medmost.domain.record import POLICY
 from medmost.domain.rollout.stages import Stage
@@ -21,11 +21,13 @@ from medmost.store.channels import policy_checks
 from medmost.store.channels.policy_checks import DAY, PolicyCheck
 from medmost.store.controls import stages
 from medmost.store.history import journal
-from medmost.store.records import links, pairs, patients
+from medmost.store.records import pairs
+from medmost.store.records.consents import links
 from medmost.store.records.pairs import PairRow
+from medmost.store.records.patients import patients
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context
-from medmost.sync.pairs.policy_changes import expedite_checks, policy_digest
+from medmost.sync.pairs.patients.policy_changes import expedite_checks, policy_digest
 
 FETCH_INTERVAL_SECONDS: Final = 60.0
 """Seconds between polls for a deferred response."""

@@ -13,7 +13,7 @@ from pathlib import Path
 import msgspec
 import structlog
 
-from medmost.domain.bookable import SLOT
+from medmost.domain.appointments.bookable import SLOT
 from medmost.domain.errors import Refused, Transient
 from medmost.domain.kinds import Kind
 from medmost.domain.record import BOTH, Side

@@ -33,7 +33,8 @@ from medmost.features.reconciliation.audit.marked_results import differing_field
 from medmost.features.reconciliation.audit.reads import read_record
 from medmost.features.reconciliation.audit.schemas import MISSING_AT, AuditFinding, What
 from medmost.store.database import Database
-from medmost.store.records import links, patients
+from medmost.store.records.consents import links
+from medmost.store.records.patients import patients
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context, MappedObservation
 from medmost.systems.contract import System

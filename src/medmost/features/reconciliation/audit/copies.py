@@ -11,9 +11,9 @@ from copy import deepcopy
 
 from medmost.domain.kinds import Kind
 from medmost.domain.placeholders import is_unreadable
+from medmost.domain.reads.restores import has_gone_back
 from medmost.domain.reasons import HOLDS, WRONG_COPY, Reason, reasons_of
 from medmost.domain.record import BOTH, Observation, Pair, Side
-from medmost.domain.restores import has_gone_back
 from medmost.domain.retractions import plan_retractions, was_synchronized
 from medmost.domain.states import PairState, Presence
 from medmost.domain.summaries import apply_summary, filled_details, summary_of
@@ -23,7 +23,8 @@ from medmost.features.reconciliation.audit.known_state import find_known_pairs
 from medmost.features.reconciliation.audit.reads import read_record
 from medmost.features.reconciliation.audit.schemas import MISSING_AT, AuditFinding, What
 from medmost.store.database import Database
-from medmost.store.records import counterparts, links, pair_queries, refs
+from medmost.store.records import counterparts, pair_queries, refs
+from medmost.store.records.consents import links
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.identity import releases
@@ -35,13 +36,13 @@ from medmost.sync.matching.returned_copies import (
     is_current_copy,
     may_get_other_copy,
 )
-from medmost.sync.pairs.authorization import consent_of, visibility_of
+from medmost.sync.pairs.consents.authorization import consent_of, visibility_of
 from medmost.sync.pairs.context import Context, MappedObservation
-from medmost.sync.pairs.kept_copies import sentence_digests
-from medmost.sync.pairs.patient_cards import is_on_unknown_card
+from medmost.sync.pairs.patients.patient_cards import is_on_unknown_card
 from medmost.sync.pairs.planning import plan_pair
 from medmost.sync.pairs.replan import update_owner
-from medmost.sync.pairs.rewording import is_rewording, summary_of_read
+from medmost.sync.pairs.results.kept_copies import sentence_digests
+from medmost.sync.pairs.results.rewording import is_rewording, summary_of_read
 from medmost.sync.pairs.working_set import WorkingSet
 from medmost.systems.contract import System
 

@@ -16,7 +16,7 @@ from medmost.features.reconciliation.runs.service import show_run
 from medmost.operations.viewer import disclose
 from medmost.store.records import pairs
 from medmost.store.transaction import Transaction
-from medmost.sync.pairs.authorization import Access, authorize
+from medmost.sync.pairs.consents.authorization import Access, authorize
 from medmost.sync.pairs.context import Context, MappedObservation
 from medmost.sync.pairs.working_set import WorkingSet
 from medmost.systems.http.limits import request_purpose

@@ -13,7 +13,7 @@ from medmost.domain.kinds import Kind
 from medmost.domain.merge import WHOLE_RECORD
 from medmost.domain.reasons import Reason
 from medmost.domain.record import BOTH, Doc, Side
-from medmost.domain.requests import REQUEST
+from medmost.domain.requests.progress import REQUEST
 from medmost.domain.states import Loss, PairState, Presence
 from medmost.domain.visibility import is_on_display
 from medmost.domain.wait_reasons import (
@@ -23,11 +23,14 @@ from medmost.domain.wait_reasons import (
     WaitReason,
 )
 from medmost.features.reconciliation.audit.schemas import MISSING_AT, UNSENT
-from medmost.store.records import causes, conflicts, deliveries, gaps, pair_queries, pairs, patients
+from medmost.store.records import conflicts, pair_queries, pairs
 from medmost.store.records import refs as record_refs
+from medmost.store.records.indexes import causes, gaps
+from medmost.store.records.outbox import deliveries
+from medmost.store.records.patients import patients
 from medmost.store.transaction import Transaction
+from medmost.sync.pairs.consents.stored_values import has_values
 from medmost.sync.pairs.context import Context
-from medmost.sync.pairs.stored_values import has_values
 
 OPEN_STATES = frozenset(
     ("invalid", "foreign", "refused", "ambiguous", "quarantined", "no_consent", "withheld")

@@ -13,7 +13,7 @@ from typing import Final, NamedTuple
 from medmost.app import App
 from medmost.domain.appointments.values import shows_reason
 from medmost.domain.errors import Fatal
-from medmost.domain.read_purposes import REPAIR
+from medmost.domain.reads.read_purposes import REPAIR
 from medmost.domain.reasons import Reason
 from medmost.domain.record import BOTH, Side
 from medmost.domain.states import Loss, Presence
@@ -21,7 +21,8 @@ from medmost.domain.values.moscow_time import MOSCOW
 from medmost.features.reconciliation.audit.confirmation import MAX_CONCURRENT_READS
 from medmost.features.reconciliation.audit.reads import read_current
 from medmost.features.reconciliation.audit.schemas import MAX_LISTED, AuditFinding, AuditReport
-from medmost.store.records import causes, pair_queries, refs
+from medmost.store.records import pair_queries, refs
+from medmost.store.records.indexes import causes
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.commit import finish

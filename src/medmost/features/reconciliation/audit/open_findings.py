@@ -21,8 +21,9 @@ from medmost.features.reconciliation.audit.known_state import KnownPair, find_kn
 from medmost.features.reconciliation.audit.repair import SIDE_EFFECTS, find_owner, locations_of, plan
 from medmost.features.reconciliation.audit.schemas import MISSING_AT, WRONG_COPIES, AuditFinding, AuditReport
 from medmost.store.controls import stages
-from medmost.store.records import audit_findings, cursors
+from medmost.store.records import audit_findings
 from medmost.store.records.audit_findings import StoredFinding
+from medmost.store.records.reads import cursors
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context
 from medmost.systems.http.limits import request_purpose

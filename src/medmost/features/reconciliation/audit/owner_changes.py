@@ -16,7 +16,7 @@ from medmost.domain.states import PairState
 from medmost.features.reconciliation.audit.known_state import find_known_pairs
 from medmost.features.reconciliation.audit.schemas import MISSING_AT, WRONG_COPIES, AuditFinding
 from medmost.store.controls import stages
-from medmost.store.records import suspicions
+from medmost.store.records.indexes import suspicions
 from medmost.systems.http.limits import request_purpose
 
 

@@ -11,7 +11,7 @@ from functools import partial
 import msgspec
 
 from medmost.domain.placeholders import is_unreadable
-from medmost.domain.read_purposes import REPAIR, ReadPurpose
+from medmost.domain.reads.read_purposes import REPAIR, ReadPurpose
 from medmost.domain.reasons import Reason
 from medmost.domain.record import BOTH, Observation, Side
 from medmost.domain.rollout.stages import Stage

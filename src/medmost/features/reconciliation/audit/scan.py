@@ -22,7 +22,7 @@ from medmost.features.reconciliation.audit.marked_results import marked_copies, 
 from medmost.features.reconciliation.audit.scratch_db import in_thread
 from medmost.features.reconciliation.audit.sql_compare import SqlComparison
 from medmost.store.database import Database
-from medmost.store.records import links
+from medmost.store.records.consents import links
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context, MappedObservation
 from medmost.systems.contract import Page, System, reading

@@ -11,13 +11,13 @@ from medmost.domain.states import Presence
 from medmost.features.reconciliation.audit.confirmation import Candidate, CandidateVerdict
 from medmost.features.reconciliation.audit.known_state import find_known_pairs
 from medmost.features.reconciliation.audit.schemas import MISSING_AT, AuditFinding, What
-from medmost.store.records import deliveries
+from medmost.store.records.outbox import deliveries
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context
+from medmost.sync.pairs.outbox.trial_holds import are_set_aside, is_held
 from medmost.sync.pairs.planning import Plan, plan_pair
 from medmost.sync.pairs.replan import identifying_fields
-from medmost.sync.pairs.trial_holds import are_set_aside, is_held
 from medmost.sync.pairs.working_set import WorkingSet
 
 

@@ -11,9 +11,9 @@ record, and its Gosuslugi record is compared only if that differs from the store
 from collections.abc import Sequence
 from functools import partial
 
-from medmost.domain.canceled_results import as_copied
 from medmost.domain.duplicates import are_different
 from medmost.domain.record import BOTH, Fields, Observation, Reading, Side, SideState
+from medmost.domain.results.canceled_results import as_copied
 from medmost.domain.states import PairState, Presence
 from medmost.features.reconciliation.audit.compare import Classifier
 from medmost.features.reconciliation.audit.digest import Digester, is_valid_alone
@@ -23,7 +23,8 @@ from medmost.features.reconciliation.audit.schemas import MISSING_AT, KindCounts
 from medmost.features.reconciliation.audit.sql_compare import BATCH, ComparedObject
 from medmost.features.reconciliation.runs.slices.store import Slice
 from medmost.store.database import Database
-from medmost.store.records import links, pair_queries, pairs, refs
+from medmost.store.records import pair_queries, pairs, refs
+from medmost.store.records.consents import links
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context, MappedObservation

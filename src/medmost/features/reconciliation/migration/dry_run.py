@@ -24,7 +24,8 @@ from medmost.files.tempdir import PrivateDirectory
 from medmost.queue.embedded import Wakeup
 from medmost.store.backends.sqlite import SqliteDatabase
 from medmost.store.database import Database
-from medmost.store.records import causes, pairs
+from medmost.store.records import pairs
+from medmost.store.records.indexes import causes
 from medmost.store.records.pairs import PairRow
 from medmost.store.scratch_copy import copy_for_dry_run
 from medmost.store.transaction import Transaction

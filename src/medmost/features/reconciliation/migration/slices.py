@@ -19,8 +19,8 @@ from medmost.features.reconciliation.runs.slices import lists
 from medmost.features.reconciliation.runs.slices import store as slices
 from medmost.features.reconciliation.runs.slices.execution import execute_all
 from medmost.features.reconciliation.runs.slices.store import Selection, Slice
-from medmost.store.records import cursors
 from medmost.store.records.pair_queries import any_at_side
+from medmost.store.records.reads import cursors
 from medmost.store.transaction import Transaction, lock_exclusive
 from medmost.sync.inbound.poll import PollLeaseLost, PollResult, ProgressCallback
 from medmost.sync.inbound.ranges import RangePoller

@@ -22,7 +22,8 @@ from medmost.features.records.failed_deliveries.schemas import (
 )
 from medmost.features.records.pairs.error_texts import failure_text
 from medmost.operations.effects import Damage, Effect, Loss, total_damage
-from medmost.store.records import deliveries, pairs
+from medmost.store.records import pairs
+from medmost.store.records.outbox import deliveries
 from medmost.store.transaction import Transaction
 from medmost.sync.commit import finish
 from medmost.sync.identity import releases

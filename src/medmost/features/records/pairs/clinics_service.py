@@ -3,7 +3,7 @@
 from medmost.app import App
 from medmost.features.common.clinic_names import MAX_CLINICS, clinic_names
 from medmost.features.records.pairs.schemas import Clinic, ListClinics
-from medmost.store.records import clinics
+from medmost.store.records.indexes import clinics
 from medmost.store.transaction import Transaction
 
 

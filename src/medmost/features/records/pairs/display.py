@@ -16,14 +16,16 @@ from medmost.i18n.labels import Label
 from medmost.store import settings
 from medmost.store.channels import documents
 from medmost.store.controls import held_changes, stages
-from medmost.store.records import audit_findings, causes, deliveries
+from medmost.store.records import audit_findings
 from medmost.store.records.audit_findings import StoredFinding
-from medmost.store.records.deliveries import Delivery
+from medmost.store.records.indexes import causes
+from medmost.store.records.outbox import deliveries
+from medmost.store.records.outbox.deliveries import Delivery
 from medmost.store.records.pairs import PairRow
 from medmost.store.records.visible_records import VisibleRecords
 from medmost.store.transaction import Transaction
-from medmost.sync.pairs.forwarded_bookings import is_copy_outdated
-from medmost.sync.pairs.trial_holds import counts_as_in_sync
+from medmost.sync.pairs.appointments.forwarded_bookings import is_copy_outdated
+from medmost.sync.pairs.outbox.trial_holds import counts_as_in_sync
 from medmost.sync.pairs.working_set import WorkingSet
 from medmost.sync.rereads.patient_links import personal_kinds
 

@@ -2,8 +2,8 @@
 
 from collections.abc import Iterator, Sequence
 
-from medmost.domain.attribution import INHERITED, UNKNOWN_START
-from medmost.domain.identity import ATTRIBUTES, Person, name_key, person_of
+from medmost.domain.patients.attribution import INHERITED, UNKNOWN_START
+from medmost.domain.patients.identity import ATTRIBUTES, Person, name_key, person_of
 from medmost.domain.reasons import Reason, reasons_of, review_reason, similar_linked_policy
 from medmost.domain.record import BOTH, POLICY
 from medmost.features.records.pairs.schemas import IdentityReview, ShownPerson
@@ -12,7 +12,7 @@ from medmost.store.records.pairs import PairRow
 from medmost.sync.identity import releases
 from medmost.sync.identity.decisions import recipient_of, similar_holders
 from medmost.sync.pairs.context import MappedObservation
-from medmost.sync.pairs.policy_identity import person_at, person_on
+from medmost.sync.pairs.patients.policy_identity import person_at, person_on
 from medmost.sync.pairs.working_set import WorkingSet
 
 

@@ -16,8 +16,8 @@ from medmost.mapping.compiler import KindMapping
 from medmost.mapping.invalid_values import field_rules, unknown_code, wire_value, without_row_numbers
 from medmost.operations.viewer import disclose
 from medmost.store.controls import drift
-from medmost.store.records import causes as cause_index
 from medmost.store.records import pairs
+from medmost.store.records.indexes import causes as cause_index
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.remapping.mapping_amendments import amendments

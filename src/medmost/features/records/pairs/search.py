@@ -13,8 +13,10 @@ from medmost.features.common.service import masked_key
 from medmost.features.federal.documents.remd.outcomes import registry_numbers
 from medmost.features.records.pairs.schemas import MANUAL_REVIEW_STATES
 from medmost.store.channels import documents
-from medmost.store.records import links, pairs, patients, refs
-from medmost.store.records.links import patient_index
+from medmost.store.records import pairs, refs
+from medmost.store.records.consents import links
+from medmost.store.records.consents.links import patient_index
+from medmost.store.records.patients import patients
 from medmost.store.transaction import Transaction
 from medmost.translation import gettext as _
 

@@ -8,12 +8,12 @@ import orjson
 from msgspec import UNSET, structs
 
 from medmost.app import App
-from medmost.domain import history
 from medmost.domain.errors import Fatal
-from medmost.domain.insurance import DIFFERENCES
 from medmost.domain.kinds import Kind, Style
+from medmost.domain.patients.insurance import DIFFERENCES
 from medmost.domain.reasons import Reason, reasons_of, review_reason, review_reasons
 from medmost.domain.record import BOTH, POLICY, Pair, Problem, Side, SideState
+from medmost.domain.requests import history
 from medmost.domain.states import DeliveryState, PairState, View
 from medmost.domain.visibility import is_never_sent, opens_no_task
 from medmost.domain.wait_reasons import explain
@@ -55,12 +55,14 @@ from medmost.mapping.invalid_values import wire_value
 from medmost.operations.viewer import disclose
 from medmost.store.channels import policy_checks
 from medmost.store.history import journal
-from medmost.store.records import audit_findings, causes, deliveries, gaps, outdated_copies, pairs
+from medmost.store.records import audit_findings, outdated_copies, pairs
 from medmost.store.records.conflicts import get_open
+from medmost.store.records.indexes import causes, gaps
+from medmost.store.records.outbox import deliveries
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
-from medmost.sync.pairs.authorization import visibility_of
-from medmost.sync.pairs.forwarded_bookings import forwarded_kinds
+from medmost.sync.pairs.appointments.forwarded_bookings import forwarded_kinds
+from medmost.sync.pairs.consents.authorization import visibility_of
 from medmost.sync.pairs.planning import plan_pair
 from medmost.sync.pairs.working_set import WorkingSet
 from medmost.sync.waits.postpone import PARENT_REASON_PREFIX

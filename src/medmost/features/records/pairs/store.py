@@ -3,10 +3,10 @@
 from collections.abc import Sequence
 from typing import Final
 
-from medmost.domain.consent import AGE_SUSPENSIONS, Suspension
+from medmost.domain.consents.consent import AGE_SUSPENSIONS, Suspension
 from medmost.domain.states import PairState
 from medmost.store.filters import RecordFilter
-from medmost.store.records import patients
+from medmost.store.records.patients import patients
 from medmost.store.transaction import Transaction, query_in
 
 _NOT_FOR_OPERATORS: Final = "', '".join(sorted({*AGE_SUSPENSIONS, Suspension.UNCHECKED}))

@@ -5,7 +5,7 @@ from medmost.domain.reasons import WRONG_COPY, reasons_of
 from medmost.operations.rights import Right
 from medmost.operations.viewer import viewer_may
 from medmost.store.controls.comparisons import EntryComparison, values_of
-from medmost.sync.pairs.authorization import Access, authorize
+from medmost.sync.pairs.consents.authorization import Access, authorize
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.working_set import WorkingSet
 

@@ -16,7 +16,7 @@ from medmost.features.rollout.double_entry.pending import pending_requests, port
 from medmost.features.rollout.double_entry.schemas import ListPending, NameEntries, PendingEntry, PendingPage
 from medmost.operations.viewer import disclose
 from medmost.store.transaction import Transaction
-from medmost.sync.pairs.authorization import Access, authorize
+from medmost.sync.pairs.consents.authorization import Access, authorize
 from medmost.sync.pairs.working_set import WorkingSet
 
 SLOT_SUMMARY: Final = ("speciality_name", "doctor_name", "starts_at")

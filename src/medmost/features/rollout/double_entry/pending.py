@@ -18,7 +18,7 @@ from medmost.mapping.compiler import KindMapping
 from medmost.mapping.preview import found_at
 from medmost.store.controls import stages
 from medmost.store.records.pairs import PairRow
-from medmost.sync.pairs.authorization import Access, authorize
+from medmost.sync.pairs.consents.authorization import Access, authorize
 from medmost.sync.pairs.working_set import WorkingSet
 
 

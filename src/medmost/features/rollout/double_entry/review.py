@@ -19,7 +19,7 @@ from medmost.store.history import journal
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.double_entry.expected_write import compare_entry, is_undone
-from medmost.sync.pairs.authorization import Access, authorize
+from medmost.sync.pairs.consents.authorization import Access, authorize
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.replan import identifying_fields
 from medmost.sync.pairs.working_set import WorkingSet

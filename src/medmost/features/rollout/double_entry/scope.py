@@ -5,7 +5,7 @@ from typing import Any
 from medmost.domain.kinds import DOUBLE_ENTRY_KINDS
 from medmost.domain.rollout.stages import bucket_of
 from medmost.store.controls import stages as kind_stages
-from medmost.store.records.links import patient_index
+from medmost.store.records.consents.links import patient_index
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context
 

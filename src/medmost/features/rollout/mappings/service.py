@@ -43,7 +43,8 @@ from medmost.operations.effects import Effect, combined
 from medmost.operations.progress import Progress
 from medmost.operations.results import Tried
 from medmost.store.controls import mapping_versions
-from medmost.store.records import deliveries, pair_queries, pairs
+from medmost.store.records import pair_queries, pairs
+from medmost.store.records.outbox import deliveries
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.planning import plan_pair

@@ -39,7 +39,8 @@ from medmost.store.controls import stages as kind_stages
 from medmost.store.controls.comparisons import EntryComparison
 from medmost.store.controls.trials import Trial
 from medmost.store.history import journal
-from medmost.store.records import conflicts, counts, links
+from medmost.store.records import conflicts, counts
+from medmost.store.records.consents import links
 from medmost.store.records.refs import pair_id_for
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context

@@ -15,7 +15,7 @@ from medmost.store.controls import comparisons, trials
 from medmost.store.controls import stages as kind_stages
 from medmost.store.controls.comparisons import ASKED, ComparedValues, EntryComparison
 from medmost.store.controls.trials import Trial
-from medmost.store.records import deliveries
+from medmost.store.records.outbox import deliveries
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.double_entry import booked_slots

@@ -15,7 +15,7 @@ from medmost.config.settings import GateSettings
 from medmost.domain.errors import Fatal
 from medmost.domain.reasons import UNLINKED_REQUEST
 from medmost.domain.record import BOTH
-from medmost.domain.requests import REQUEST
+from medmost.domain.requests.progress import REQUEST
 from medmost.domain.rollout import criteria
 from medmost.domain.rollout.criteria import Count, TrialStatistics
 from medmost.domain.rollout.stages import SHARES, Stage, stage_named, trial_of
@@ -29,7 +29,8 @@ from medmost.store.controls import stages as kind_stages
 from medmost.store.controls.safety_stops import SafetyStopRow
 from medmost.store.controls.trials import Trial
 from medmost.store.history import events, journal
-from medmost.store.records import deliveries, rechecks, wakeups
+from medmost.store.records.outbox import deliveries, wakeups
+from medmost.store.records.reads import rechecks
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context
 from medmost.sync.stops import safety_stops as safety_stop_checks

@@ -18,7 +18,8 @@ from medmost.store import settings
 from medmost.store.backends.sqlite import SqliteDatabase
 from medmost.store.controls import stages
 from medmost.store.database import Database
-from medmost.store.records import links, pair_queries
+from medmost.store.records import pair_queries
+from medmost.store.records.consents import links
 from medmost.store.transaction import Transaction
 from medmost.sync.engine.engine import Engine
 from medmost.sync.engine.schedule import PollInterval

@@ -8,10 +8,10 @@ from functools import partial
 from typing import Final
 
 from medmost.app import App
+from medmost.domain.appointments.specialties import ROLE, Specialty, specialty_key, specialty_name
 from medmost.domain.errors import Fatal
 from medmost.domain.record import Fields
 from medmost.domain.rollout.stages import Stage
-from medmost.domain.specialties import ROLE, Specialty, specialty_key, specialty_name
 from medmost.domain.states import PairState
 from medmost.features.federal.booking.clinics import Clinics, OfferedRecords
 from medmost.features.federal.booking.posts import OTHERS, Post, Posts, load_posts

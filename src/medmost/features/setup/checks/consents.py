@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 
 from medmost.crypto.cipher import Cipher
-from medmost.domain.consent import Suspension
+from medmost.domain.consents.consent import Suspension
 from medmost.domain.errors import Fatal
 from medmost.domain.horizon import DAY_SECONDS
 from medmost.features.citizens.citizen.consent import is_version_reused
@@ -12,9 +12,9 @@ from medmost.features.citizens.links.consent_terms import SERVICES, UNNAMED_RECI
 from medmost.features.citizens.links.earlier_consents import recreated_links
 from medmost.features.citizens.links.families import is_childs_paper
 from medmost.features.setup.checks.schemas import CheckFinding, Severity
-from medmost.store.records import links
+from medmost.store.records.consents import links
 from medmost.store.transaction import Transaction
-from medmost.sync.pairs.authorization import expiry_of
+from medmost.sync.pairs.consents.authorization import expiry_of
 from medmost.sync.pairs.context import Context
 from medmost.translation import Message
 from medmost.translation import gettext as _

@@ -12,7 +12,7 @@ from medmost.features.federal.documents.drafts import load_organization
 from medmost.features.federal.documents.visibility import document_kinds
 from medmost.features.setup.checks.findings import general_finding
 from medmost.features.setup.checks.schemas import CheckFinding
-from medmost.store.records import clinics
+from medmost.store.records.indexes import clinics
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context
 from medmost.systems.signing.signer import signer_from_settings

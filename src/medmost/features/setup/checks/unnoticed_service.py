@@ -8,9 +8,9 @@ from functools import partial
 from typing import Final, get_args
 
 from medmost.app import App
-from medmost.domain.bookable import CLOSABLE_KINDS
+from medmost.domain.appointments.bookable import CLOSABLE_KINDS
+from medmost.domain.reads.rereads import Group
 from medmost.domain.record import Side
-from medmost.domain.rereads import Group
 from medmost.features.setup.checks.findings import FindingsBuilder
 from medmost.features.setup.checks.schemas import ShowUnverified, Unverified, UnverifiedGroup
 from medmost.i18n.names import duration, kind_label

@@ -6,8 +6,8 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Any, Final
 
-from medmost.domain.marks import ROWS
 from medmost.domain.record import Doc, Side
+from medmost.domain.results.marks import ROWS
 from medmost.features.federal.booking.posts import load_posts
 from medmost.features.federal.documents.drafts import with_doctor_names
 from medmost.features.rollout.mappings.members import members_of, rows_in

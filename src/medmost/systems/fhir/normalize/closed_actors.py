@@ -8,7 +8,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from datetime import date, timedelta
 
-from medmost.domain.bookable import Period
+from medmost.domain.appointments.bookable import Period
 from medmost.domain.record import Doc
 from medmost.systems.fhir.bundles import member
 from medmost.systems.fhir.datatypes import UnreadableError, descendants, period_days

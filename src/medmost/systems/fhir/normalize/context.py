@@ -11,8 +11,8 @@ from contextlib import suppress
 from datetime import date
 from typing import NamedTuple
 
-from medmost.domain.marks import HEADING, SPECIMEN, STUDY_DATE, SUSCEPTIBILITIES, mentions
 from medmost.domain.record import Doc
+from medmost.domain.results.marks import HEADING, SPECIMEN, STUDY_DATE, SUSCEPTIBILITIES, mentions
 from medmost.systems.fhir.datatypes import (
     UnreadableError,
     amount_text,

@@ -2,9 +2,9 @@
 
 from functools import partial
 
-from medmost.domain.bookable import format_periods
+from medmost.domain.appointments.bookable import format_periods
+from medmost.domain.appointments.specialties import ROLE, format_codings
 from medmost.domain.record import Doc
-from medmost.domain.specialties import ROLE, format_codings
 from medmost.systems.adapter.record import ADDED
 from medmost.systems.fhir.bundles import member
 from medmost.systems.fhir.comments import citizens_part

@@ -4,8 +4,8 @@ import re
 from collections.abc import Iterable
 from typing import Any, Final
 
-from medmost.domain.findings import digest, line_digests
 from medmost.domain.record import Doc, Findings
+from medmost.domain.results.findings import digest, line_digests
 from medmost.domain.values.normalize import amount
 from medmost.systems.fhir.datatypes import codes, element, elements, instant, string
 from medmost.systems.fhir.normalize.context import time_of

@@ -8,8 +8,8 @@ import re
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
-from medmost.domain.marks import AT_THE_CLINIC, CRITICAL
 from medmost.domain.record import Doc
+from medmost.domain.results.marks import AT_THE_CLINIC, CRITICAL
 from medmost.systems.fhir.datatypes import (
     UnreadableError,
     amount_text,

@@ -5,9 +5,16 @@ from collections.abc import Callable
 
 import msgspec
 
-from medmost.domain.findings import STATED
-from medmost.domain.marks import INCOMPLETE, PERFORMER, STUDY_DATE, SUSCEPTIBILITIES, headline, marked_name
 from medmost.domain.record import Doc
+from medmost.domain.results.findings import STATED
+from medmost.domain.results.marks import (
+    INCOMPLETE,
+    PERFORMER,
+    STUDY_DATE,
+    SUSCEPTIBILITIES,
+    headline,
+    marked_name,
+)
 from medmost.systems.adapter.record import ADDED
 from medmost.systems.fhir.datatypes import (
     UnreadableError,

@@ -1,8 +1,8 @@
 """State a laboratory's warnings about the specimens of a report."""
 
-from medmost.domain.findings import digest
-from medmost.domain.marks import AT_THE_CLINIC
 from medmost.domain.record import Doc
+from medmost.domain.results.findings import digest
+from medmost.domain.results.marks import AT_THE_CLINIC
 from medmost.systems.fhir.datatypes import codes, elements, label
 from medmost.systems.fhir.normalize.observations import ResultRow, Specimen
 from medmost.systems.fhir.normalize.vocabulary import is_russian, stated_name

@@ -8,7 +8,7 @@ import pytest
 
 from medmost.domain.appointments import answers
 from medmost.domain.appointments.table import UnlinkedBookings
-from medmost.domain.identity import person_of
+from medmost.domain.patients.identity import person_of
 from medmost.domain.record import BOTH
 from medmost.features.administration.erasure import service
 from medmost.features.administration.erasure.schemas import ErasePerson, ListErasures
@@ -29,7 +29,8 @@ from medmost.features.records.pairs.schemas import ReleasePair
 from medmost.store import erasure
 from medmost.store.backends.postgresql import PostgresqlDatabase
 from medmost.store.channels.citizen_reports import Topic
-from medmost.store.records import clinics, links
+from medmost.store.records.consents import links
+from medmost.store.records.indexes import clinics
 from medmost.store.recovery_files import RecoveryFiles
 from medmost.sync.engine.recovery import check_for_rollback
 from medmost.sync.rereads.patient_links import close_link

@@ -23,7 +23,7 @@ from medmost.store import erasure
 from medmost.store.backends.postgresql import PostgresqlDatabase
 from medmost.store.database import Database
 from medmost.store.history import journal
-from medmost.store.records import links
+from medmost.store.records.consents import links
 from medmost.store.records.pairs import PairRow
 from medmost.store.schema.tables import metadata
 from support.console.conflicts import listed_conflicts

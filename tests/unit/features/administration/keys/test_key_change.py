@@ -17,7 +17,7 @@ from medmost.crypto.cipher import Cipher
 from medmost.crypto.master_key import LocalKey
 from medmost.dispatch import operate
 from medmost.domain.errors import Fatal
-from medmost.domain.read_purposes import ReadPurpose
+from medmost.domain.reads.read_purposes import ReadPurpose
 from medmost.domain.record import BOTH, Side
 from medmost.features.administration.database.restore import restore_state
 from medmost.features.administration.keys import rotation
@@ -26,7 +26,9 @@ from medmost.features.federal.documents.signing_queue import document_uid
 from medmost.store import key_ring, reencrypt, reindex
 from medmost.store.channels import citizen_reports
 from medmost.store.history import journal
-from medmost.store.records import links, pairs, patients
+from medmost.store.records import pairs
+from medmost.store.records.consents import links
+from medmost.store.records.patients import patients
 from medmost.store.schema.tables import metadata
 from medmost.sync.inbound.ingest import ingest_mapped
 from medmost.sync.rereads.patient_links import close_link

@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from medmost.domain.consent import AgeLimits
+from medmost.domain.consents.consent import AgeLimits
 from medmost.domain.errors import Refused
 from medmost.features.citizens.citizen.sessions import CitizenSession
 from support.memory.app import ManualClock, MemoryEnv, memory_env

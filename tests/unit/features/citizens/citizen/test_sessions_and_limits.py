@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from medmost.domain.identity import Person
+from medmost.domain.patients.identity import Person
 from medmost.features.citizens.citizen import sessions
 from medmost.features.citizens.citizen.sessions import CitizenSessions
 from medmost.features.citizens.links.matching import matches

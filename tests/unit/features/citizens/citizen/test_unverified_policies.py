@@ -15,7 +15,8 @@ from medmost.store import retention
 from medmost.store.channels.citizen_reports import Topic
 from medmost.store.channels.link_attempts import MAX_REJECTIONS
 from medmost.store.history import events, streaks
-from medmost.store.records import links, pairs
+from medmost.store.records import pairs
+from medmost.store.records.consents import links
 from medmost.systems.error_mapping import server_error
 from medmost.systems.gosuslugi.login import EsiaAccount
 from medmost.systems.gosuslugi.policy_holders import EsiaPolicyHolder, Policy

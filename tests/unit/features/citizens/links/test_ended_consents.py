@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from medmost.domain.consent import Suspension
+from medmost.domain.consents.consent import Suspension
 from medmost.domain.errors import Fatal
 from medmost.features.administration.erasure.schemas import ErasePerson
 from medmost.features.administration.erasure.service import erase_person
@@ -15,7 +15,7 @@ from medmost.features.citizens.links.bulk_import_service import import_links, li
 from medmost.features.citizens.links.consent_file import read_consents
 from medmost.features.citizens.links.schemas import ImportLinks, Linked
 from medmost.features.setup.checks.consents import check_recreated_links
-from medmost.store.records import links
+from medmost.store.records.consents import links
 from medmost.store.recovery_files import RecoveryFiles
 from medmost.sync.engine.recovery import recover, withdraw_durably
 from support.memory.app import ManualClock, memory_env

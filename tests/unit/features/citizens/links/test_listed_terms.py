@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from medmost.domain.consent import Suspension
+from medmost.domain.consents.consent import Suspension
 from medmost.features.citizens.links.bulk_import_service import import_links, link_waiting
 from medmost.features.citizens.links.consent_file import read_consents
 from medmost.features.citizens.links.row_validation import listed_request
@@ -14,7 +14,7 @@ from medmost.features.citizens.links.schemas import ImportLinks, Linked
 from medmost.features.daily_work.notifications.state import Event
 from medmost.features.daily_work.notifications.texts import render_notification
 from medmost.features.setup.checks.consents import check_expiring_consents
-from medmost.store.records import links
+from medmost.store.records.consents import links
 from medmost.sync.commit import review_links
 from medmost.sync.engine.recovery import withdraw_durably
 from support.memory.app import ManualClock, memory_env

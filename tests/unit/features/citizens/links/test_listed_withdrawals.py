@@ -7,12 +7,12 @@ from typing import Any
 import pytest
 from xlsxwriter import Workbook
 
-from medmost.domain.consent import Suspension
+from medmost.domain.consents.consent import Suspension
 from medmost.features.citizens.citizen import presenters
 from medmost.features.citizens.links.bulk_import_service import import_links
 from medmost.features.citizens.links.consent_file import read_consents
 from medmost.features.citizens.links.schemas import ImportLinks, Linked
-from medmost.store.records import links
+from medmost.store.records.consents import links
 from support.memory.app import ManualClock, memory_env
 from support.memory.citizen import default_terms
 from support.memory.clinic import ANNA, FIRST, SECOND, ZOYA, Clinic

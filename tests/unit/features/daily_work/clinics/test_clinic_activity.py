@@ -18,7 +18,7 @@ from medmost.features.setup.acceptance import sample_records
 from medmost.store.controls import safety_stops
 from medmost.store.history import clinic_activity
 from medmost.store.leader import SoleProcess
-from medmost.store.records import clinics
+from medmost.store.records.indexes import clinics
 from medmost.store.transaction import Transaction
 from medmost.sync.engine.housekeeping import run_housekeeping
 from support.console.server import Client, console_env

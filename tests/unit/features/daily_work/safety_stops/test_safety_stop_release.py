@@ -10,7 +10,7 @@ import pytest
 from msgspec.structs import replace
 
 from medmost.domain.errors import Fatal
-from medmost.domain.read_purposes import READ, WEBHOOK, ReadPurpose
+from medmost.domain.reads.read_purposes import READ, WEBHOOK, ReadPurpose
 from medmost.domain.record import Side
 from medmost.domain.safety_stops import Limit
 from medmost.features.daily_work.status.collect import status
@@ -18,7 +18,7 @@ from medmost.i18n.safety_stops import REASONS
 from medmost.store.controls import safety_stops
 from medmost.store.controls import stages as kind_stages
 from medmost.store.history import events as event_log
-from medmost.store.records import cursors
+from medmost.store.records.reads import cursors
 from medmost.sync.inbound.ingest import ingest_mapped
 from medmost.sync.outbound.claim import claim
 from medmost.sync.pairs.context import Limits

@@ -20,8 +20,8 @@ from medmost.features.daily_work.safety_stops.schemas import (
 )
 from medmost.store.backends.postgresql import PostgresqlDatabase
 from medmost.store.controls import safety_stops
-from medmost.store.records import deliveries
-from medmost.store.records.cursors import MIN_PERIOD_SECONDS
+from medmost.store.records.outbox import deliveries
+from medmost.store.records.reads.cursors import MIN_PERIOD_SECONDS
 from support.console.server import app_of, console_env
 from support.memory.app import MemoryEnv, memory_env
 from support.memory.backlog import days_ago

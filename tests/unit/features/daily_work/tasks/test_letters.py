@@ -8,7 +8,7 @@ from medmost.domain.record import Side
 from medmost.domain.values.moscow_time import start_of_day
 from medmost.features.daily_work.tasks.schemas import ListTasks, ShowLetter, ShowTask, WriteLetter
 from medmost.i18n.formatting import at
-from medmost.store.records import clinics
+from medmost.store.records.indexes import clinics
 from support.memory.clinic import FIRST, SECOND, Clinic
 from support.memory.patients import result, visit
 from support.memory.tasks import (

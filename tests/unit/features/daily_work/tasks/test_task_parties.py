@@ -26,7 +26,7 @@ from medmost.features.daily_work.tasks.schemas import (
 from medmost.features.records.assignments.schemas import ListAssignments, TakeRecord
 from medmost.features.records.pairs.schemas import ListPairs, ReleasePair
 from medmost.store.records import pairs
-from medmost.sync.pairs.clinics import index_clinics
+from medmost.sync.pairs.indexes.clinics import index_clinics
 from support.console.users import add_accounts
 from support.memory.clinic import FIRST, SECOND, Clinic
 from support.memory.patients import visit

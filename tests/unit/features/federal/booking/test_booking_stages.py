@@ -12,7 +12,7 @@ from medmost.domain.record import Side
 from medmost.features.daily_work.tasks import snapshot
 from medmost.features.rollout.stages import gate
 from medmost.store.controls import stages
-from medmost.sync.pairs.forwarded_bookings import is_copy_outdated
+from medmost.sync.pairs.appointments.forwarded_bookings import is_copy_outdated
 from medmost.sync.pairs.working_set import WorkingSet
 from medmost.systems.http.transport import HttpResponse
 from medmost.systems.soap.envelope import CONTENT_TYPES, IncomingCall, build_envelope, read_message

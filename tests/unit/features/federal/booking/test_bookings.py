@@ -16,7 +16,8 @@ from medmost.domain.record import Side
 from medmost.features.federal.booking.directory import parse_slot_id, slot_id
 from medmost.store import settings
 from medmost.store.controls import drift, mapping_versions
-from medmost.store.records import deliveries, pending_reads
+from medmost.store.records.outbox import deliveries
+from medmost.store.records.reads import pending_reads
 from medmost.sync.waits.taken_slots import WITHHELD_SECONDS
 from medmost.systems.soap.envelope import IncomingCall
 from support.fakes.fer_hub import (

@@ -6,8 +6,8 @@ from dataclasses import replace
 import msgspec
 import pytest
 
+from medmost.domain.reads.rereads import StatedTimes
 from medmost.domain.record import Side
-from medmost.domain.rereads import StatedTimes
 from support.fakes.fer_hub import ANNA, at_gosuslugi, booking_env, open_clinic, visits
 from support.memory.app import ManualClock
 from support.memory.systems import MemorySystem

@@ -2,7 +2,7 @@
 
 import pytest
 
-from medmost.domain.consent import age
+from medmost.domain.consents.consent import age
 from medmost.domain.errors import Fatal
 from medmost.features.federal.booking.posts import load_posts, read_posts
 from medmost.store.channels import bookings

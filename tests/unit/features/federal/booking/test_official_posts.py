@@ -4,8 +4,8 @@ from contextlib import asynccontextmanager
 
 import pytest
 
+from medmost.domain.appointments.specialties import specialty_key
 from medmost.domain.record import Side
-from medmost.domain.specialties import specialty_key
 from medmost.features.federal.booking.posts import load_posts
 from medmost.features.federal.documents.dictionaries.loader import DictionaryCache
 from medmost.sync.inbound.fhir_state import FhirState

@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from medmost.features.daily_work.tasks import grouping
-from medmost.store.records import deliveries
+from medmost.store.records.outbox import deliveries
 from support.documents.clinic import clinic, deliver, edit_template, record, restart, sign_all, waiting
 from support.fakes.remd import Register
 from support.memory.app import ManualClock, MemoryEnv

@@ -14,7 +14,8 @@ from medmost.features.federal.documents.cda.parse import organization_and_patien
 from medmost.features.federal.documents.remd.blocked_organizations import active_blocks, block_organization
 from medmost.store.channels import documents
 from medmost.store.channels.documents import StoredDocument
-from medmost.store.records import deliveries, pairs
+from medmost.store.records import pairs
+from medmost.store.records.outbox import deliveries
 from medmost.sync.rereads.patient_links import close_link
 from medmost.systems.http.transport import HttpRequest, HttpResponse
 from medmost.systems.signing.signer import make_signer

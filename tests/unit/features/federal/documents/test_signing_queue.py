@@ -13,7 +13,7 @@ from medmost.features.federal.documents.dictionaries.model import Dictionary
 from medmost.features.federal.documents.drafts import KINDS_OF_DOCUMENTS, DraftBuilder
 from medmost.features.federal.documents.signatures import validate_signature
 from medmost.store.channels import documents
-from medmost.store.records import deliveries
+from medmost.store.records.outbox import deliveries
 from medmost.sync.rereads.patient_links import close_link
 from medmost.systems.signing.signer import make_signer
 from support.documents.clinic import DOCTOR, clinic, deliver, record, sign, signature, waiting

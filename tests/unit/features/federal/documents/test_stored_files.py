@@ -12,7 +12,7 @@ from medmost.features.federal.documents import signing_queue
 from medmost.features.federal.documents.dictionaries.own_codes import OwnCodes
 from medmost.features.federal.documents.drafts import DraftBuilder, Wording
 from medmost.store.channels import documents
-from medmost.store.records import deliveries
+from medmost.store.records.outbox import deliveries
 from support.documents.clinic import (
     DRAFTS,
     clinic,

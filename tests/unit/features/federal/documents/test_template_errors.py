@@ -13,7 +13,7 @@ from medmost.features.daily_work.status.warnings import concerns
 from medmost.features.federal.documents.cda.editions import load_editions
 from medmost.features.federal.documents.cda.render import codes_used
 from medmost.features.setup.checks.federal_services import check_services
-from medmost.store.records import deliveries
+from medmost.store.records.outbox import deliveries
 from support.console.server import app_of
 from support.documents.clinic import DRAFTS, clinic, deliver, edit_template, record, restart, waiting
 from support.documents.samples import example, make

@@ -12,7 +12,7 @@ from medmost.features.federal.documents import drafts
 from medmost.features.federal.documents.channel import RemdChannel
 from medmost.features.federal.documents.dictionaries.own_codes import OwnCodes
 from medmost.store.channels import documents
-from medmost.store.records import deliveries
+from medmost.store.records.outbox import deliveries
 from medmost.sync.outbound.claim import claim
 from support.documents.clinic import (
     clinic,

@@ -6,7 +6,7 @@ import pytest
 from lxml import etree
 
 from medmost.domain.errors import Fatal, Refused, Transient
-from medmost.domain.insurance import RegisteredPerson
+from medmost.domain.patients.insurance import RegisteredPerson
 from medmost.features.federal.insurance.client import DeferredResponse, FerzlClient
 from medmost.systems.http.transport import HttpRequest, HttpResponse, NoResponse
 from medmost.systems.settings import FerzlSettings

@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from medmost.domain.errors import Fatal, Refused, Transient
-from medmost.domain.insurance import RegisteredPerson, RegisterFinding, compare_policy
+from medmost.domain.patients.insurance import RegisteredPerson, RegisterFinding, compare_policy
 from medmost.domain.record import BOTH, Side
 from medmost.features.federal.insurance import checker as checker_module
 from medmost.features.federal.insurance import schedule
@@ -24,8 +24,8 @@ from medmost.store.channels.policy_checks import DAY, PolicyCheck
 from medmost.store.filters import RecordFilter
 from medmost.store.history import channel_successes, journal
 from medmost.store.history import events as event_log
-from medmost.store.records import links
-from medmost.store.records.links import patient_index
+from medmost.store.records.consents import links
+from medmost.store.records.consents.links import patient_index
 from medmost.sync.rereads.patient_links import close_link
 from support.databases import FreshDatabase
 from support.fakes.ferzl import Register, person

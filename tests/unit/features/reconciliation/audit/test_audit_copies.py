@@ -17,7 +17,8 @@ from medmost.features.reconciliation.audit.verify_range import RangeVerifier
 from medmost.features.reconciliation.runs.slices.store import Slice
 from medmost.sync.inbound import single_record
 from medmost.sync.matching import previous_pairs
-from medmost.sync.pairs import planning, stored_values
+from medmost.sync.pairs import planning
+from medmost.sync.pairs.consents import stored_values
 from medmost.sync.rereads.patient_links import close_link
 from support.memory.app import ManualClock, MemoryEnv, memory_env
 from support.memory.horizon import DAY, dated, prune, started

@@ -17,7 +17,9 @@ from medmost.features.records.pairs.release_service import release_pair
 from medmost.features.records.pairs.schemas import ReleasePair
 from medmost.store import settings
 from medmost.store.channels import citizen_reports
-from medmost.store.records import cursors, links, refs
+from medmost.store.records import refs
+from medmost.store.records.consents import links
+from medmost.store.records.reads import cursors
 from medmost.sync.commit import finish
 from medmost.sync.matching.restored_records import rescan_setting
 from medmost.sync.pairs.replan import replan

@@ -44,7 +44,7 @@ from medmost.server import run_scheduler as scheduler
 from medmost.store import rollback
 from medmost.store.controls import stages
 from medmost.store.leader import LEASE_SECONDS
-from medmost.store.records import links
+from medmost.store.records.consents import links
 from medmost.store.transaction import Transaction
 from medmost.systems.clock import MachineClock
 from medmost.systems.clock_skew import RemoteClock

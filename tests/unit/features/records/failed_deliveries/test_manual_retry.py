@@ -7,7 +7,7 @@ from typing import Any
 from medmost.dispatch import operate
 from medmost.domain.record import Side
 from medmost.mapping import load_mappings
-from medmost.store.records import deliveries
+from medmost.store.records.outbox import deliveries
 from support.memory.app import ManualClock, MemoryEnv, memory_env
 
 MAPPINGS = load_mappings()

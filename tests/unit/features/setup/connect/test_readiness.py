@@ -8,8 +8,8 @@ from typing import Any
 import pytest
 
 from medmost.config.system_files import kind_folders, systems_in, validate_definitions
+from medmost.domain.appointments.specialties import specialty_key
 from medmost.domain.record import Side
-from medmost.domain.specialties import specialty_key
 from medmost.features.federal.booking.directory import _doctor_names
 from medmost.features.federal.booking.posts import load_posts
 from medmost.features.rollout.mappings.coverage import coverage_of

@@ -6,7 +6,7 @@ from typing import Final
 import msgspec
 from lxml import etree
 
-from medmost.domain.marks import HEADLINE
+from medmost.domain.results.marks import HEADLINE
 from medmost.features.federal.documents.cda.times import parse_date
 from medmost.systems.soap.envelope import text_of
 

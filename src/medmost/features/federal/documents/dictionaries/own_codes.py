@@ -3,7 +3,7 @@
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Final, NamedTuple
 
-from medmost.domain.hiv_names import ASSIGNED_HIV_CODES
+from medmost.domain.results.hiv_names import ASSIGNED_HIV_CODES
 from medmost.features.federal.documents.dictionaries.model import Dictionary
 from medmost.mapping.local_codes import ALL_CLINICS, covers
 from medmost.mapping.restrictions import ASSIGNING_DICTIONARIES, CodeList, assigned_codes, local_code

@@ -15,7 +15,7 @@ from medmost.domain.wait_reasons import WaitReason
 from medmost.store import settings
 from medmost.store.database import Database
 from medmost.store.history import events, journal
-from medmost.store.records import wakeups
+from medmost.store.records.outbox import wakeups
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context
 

@@ -30,7 +30,8 @@ from medmost.features.federal.documents.remd.registration import (
 from medmost.store.channels import documents
 from medmost.store.channels.documents import StoredDocument
 from medmost.store.database import Database
-from medmost.store.records import deliveries, pairs
+from medmost.store.records import pairs
+from medmost.store.records.outbox import deliveries
 from medmost.store.transaction import Transaction
 from medmost.sync.outbound.results import apply_results
 from medmost.sync.outbound.send import OutboundRequest, Outcome

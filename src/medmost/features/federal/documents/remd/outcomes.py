@@ -9,11 +9,11 @@ from typing import Final, NamedTuple
 
 import msgspec
 
-from medmost.domain.canceled_results import as_shown
-from medmost.domain.corrections import corrected_fields
 from medmost.domain.errors import Refused, Stale
 from medmost.domain.merge import changed
 from medmost.domain.record import Observation, Side
+from medmost.domain.results.canceled_results import as_shown
+from medmost.domain.results.corrections import corrected_fields
 from medmost.domain.states import DocumentState
 from medmost.domain.summaries import is_cancelled
 from medmost.domain.wait_reasons import WaitReason
@@ -29,9 +29,9 @@ from medmost.store.history import journal, monthly_counts
 from medmost.store.history.monthly_counts import Figure, Key
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
-from medmost.sync.pairs.authorization import Access, authorize, served_visibility
+from medmost.sync.pairs.consents.authorization import Access, authorize, served_visibility
 from medmost.sync.pairs.context import Context
-from medmost.sync.pairs.disclosures import discloses_note, has_unreviewed_note, may_repeat_note
+from medmost.sync.pairs.results.disclosures import discloses_note, has_unreviewed_note, may_repeat_note
 from medmost.sync.pairs.working_set import WorkingSet
 from medmost.systems.contract import Page, Unready, Write
 from medmost.translation import Message

@@ -11,7 +11,7 @@ from medmost.features.federal.documents.remd.client import DAY, RemdClient, Sear
 from medmost.store.channels import documents
 from medmost.store.database import Database
 from medmost.store.erasure import is_erased_document
-from medmost.store.records import links
+from medmost.store.records.consents import links
 from medmost.sync.pairs.context import Context
 from medmost.systems.channels import RegistryDifference
 from medmost.systems.retries import with_retries

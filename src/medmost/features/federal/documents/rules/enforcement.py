@@ -22,7 +22,8 @@ from medmost.store import settings
 from medmost.store.channels import documents
 from medmost.store.channels.documents import StoredDocument
 from medmost.store.database import Database
-from medmost.store.records import pairs, wakeups
+from medmost.store.records import pairs
+from medmost.store.records.outbox import wakeups
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context
 from medmost.translation import Message, join

@@ -5,9 +5,9 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Any, NamedTuple
 
+from medmost.domain.appointments.specialties import POST
 from medmost.domain.errors import Fatal
 from medmost.domain.record import POLICY, Side
-from medmost.domain.specialties import POST
 from medmost.features.rollout.mappings.members import Members, likely_members, rows_in
 from medmost.features.setup.connect.draft import vocabulary
 from medmost.features.setup.connect.draft.api_description import Api, draft_error, read_api

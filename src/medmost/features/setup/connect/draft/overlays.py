@@ -3,8 +3,8 @@
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
+from medmost.domain.appointments.specialties import POST
 from medmost.domain.record import Side
-from medmost.domain.specialties import POST
 from medmost.features.rollout.mappings.members import Members, likely_members, plain_name, rows_in
 from medmost.features.rollout.mappings.propose_overlay import location_patch
 from medmost.features.setup.connect.draft.api_description import sampled_members

@@ -4,8 +4,8 @@ import re
 from dataclasses import replace
 from typing import Any, Final, NamedTuple
 
+from medmost.domain.appointments.specialties import POST
 from medmost.domain.record import POLICY
-from medmost.domain.specialties import POST
 from medmost.features.rollout.mappings.members import plain_name, rows_in
 from medmost.features.setup.connect.draft import vocabulary as names
 from medmost.features.setup.connect.draft.api_description import Api, sampled_members

@@ -1,0 +1,1 @@
+"""Patients: whether two cards describe one person, whose a record is, and what outlasts an erasure."""

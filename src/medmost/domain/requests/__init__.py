@@ -1,0 +1,1 @@
+"""Requests to a clinic: their status history, their current status and their files."""

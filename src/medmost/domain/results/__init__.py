@@ -1,0 +1,1 @@
+"""Test results: their findings, their marks and corrections, and what withholds them."""

@@ -1,0 +1,1 @@
+"""Storage for upcoming appointments, and for the FHIR Slots and visits that were read."""

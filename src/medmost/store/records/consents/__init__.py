@@ -1,0 +1,1 @@
+"""Storage for links and their consents, including those that have ended."""

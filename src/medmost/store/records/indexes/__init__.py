@@ -1,0 +1,1 @@
+"""Tables that find pairs by a fact in their encrypted bodies."""

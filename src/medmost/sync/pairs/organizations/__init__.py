@@ -1,0 +1,1 @@
+"""Organizations: the clinic that keeps a record, whether it is connected, and its directory entry."""

@@ -1,0 +1,69 @@
+"""Identify the doctor of a registered document by SNILS, not by name (rule: doctor-by-snils)."""
+
+from typing import Final
+
+from medmost.domain.record import Fields, Observation, Pair, Side
+from medmost.domain.results.corrections import keeps_wording
+from medmost.domain.states import DocumentState, Presence
+from medmost.mapping.doctor_marks import doctor_has_left
+from medmost.store.channels import documents
+from medmost.store.channels.documents import StoredDocument
+from medmost.store.records.pairs import PairRow
+from medmost.sync.pairs.results.result_marks import accept_wording
+from medmost.sync.pairs.working_set import WorkingSet
+
+_NAME: Final = "doctor_name"
+_SNILS: Final = "doctor_snils"
+
+
+def record_doctor_change(work: WorkingSet, pair: Pair, previous: Fields | None) -> None:
+    """Record that an edit may name another doctor. The merge cannot tell, because a copy has no SNILS."""
+    if not work.context.declared_kind(pair.kind).sole_writer_sides:
+        return
+    if _snils_in(pair.emias.current) not in ("", _snils_in(previous)):
+        pair.doctor_changed_at = work.now
+
+
+def has_other_employment(pair: Pair, read: Observation) -> bool:
+    """Return whether the doctor of an undelivered document has left or returned, which no field shows."""
+    if read.side is not Side.EMIAS or read.doc is None or pair.emias.doc is None:
+        return False
+    is_undelivered = pair.rejection is not None or pair.gosuslugi.presence != Presence.HERE
+    return is_undelivered and doctor_has_left(read.doc) != doctor_has_left(pair.emias.doc)
+
+
+def compare_doctors(work: WorkingSet, row: PairRow) -> None:
+    """Keep a registered document whose doctor was only renamed, and end a delivered change of doctor."""
+    pair = row.pair
+    source = pair.emias.current
+    copy = pair.gosuslugi.current
+    if not (source and copy and keeps_wording(work.context.declared_kind(pair.kind), pair)):
+        return
+    is_accepted = (pair.emias.baseline or {}).get(_NAME, ...) == source.get(_NAME)
+    is_renamed = source.get(_NAME) != copy.get(_NAME) and not is_accepted
+    if not (is_renamed or pair.doctor_changed_at):
+        return
+    versions = documents.of_pair(work.tx, work.context.cipher, pair.id)
+    registered = [document for document in versions if document.state is DocumentState.REGISTERED]
+    if not registered or any(_is_next_version(document, pair) for document in versions):
+        return
+    is_same_doctor = _digits(registered[-1].contents.doctor) == _snils_in(source)
+    # A file from EMIAS can have another signer than its record names.
+    if is_same_doctor or registered[-1].made_at > pair.doctor_changed_at:
+        pair.doctor_changed_at = 0.0
+    if is_same_doctor and is_renamed:
+        accept_wording(pair, [_NAME])
+
+
+def _is_next_version(document: StoredDocument, pair: Pair) -> bool:
+    """Return whether a document is about to replace the registered one, so the comparison must wait."""
+    is_queued = document.state in (DocumentState.UNSIGNED, DocumentState.SIGNED)
+    return document.state is DocumentState.SENT or (is_queued and document.made_from == pair.emias.version)
+
+
+def _snils_in(fields: Fields | None) -> str:
+    return _digits(str((fields or {}).get(_SNILS) or ""))
+
+
+def _digits(snils: str) -> str:
+    return "".join(filter(str.isdigit, snils))

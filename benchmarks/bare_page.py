@@ -11,7 +11,7 @@ from medmost.store.records.compression import expand
 from medmost.store.records.pairs import pack_side, unpack_side
 from medmost.store.schema.tables import array_types, metadata
 from medmost.sync.pairs.context import Context
-from medmost.sync.pairs.dictionaries import dictionaries_of
+from medmost.sync.pairs.unit_of_work import dictionaries_of
 
 
 class BarePage:

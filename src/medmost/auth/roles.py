@@ -25,7 +25,6 @@ class Role(StrEnum):
 
 _BASE_RIGHTS: Final = frozenset({Right.OPEN, Right.STATE})
 
-
 RIGHTS: Final[dict[Role, frozenset[Right]]] = {
     Role.VIEWER: _BASE_RIGHTS | {Right.RECORDS, Right.REPORTS},
     Role.OPERATOR: _BASE_RIGHTS
@@ -45,37 +44,26 @@ RIGHTS: Final[dict[Role, frozenset[Right]]] = {
 # Values for a route's `opt`, which declares the permission that the route requires.
 OPEN: Final = {"right": Right.OPEN}
 
-
 STATE: Final = {"right": Right.STATE}
-
 
 RECORDS: Final = {"right": Right.RECORDS}
 
-
 VALUES: Final = {"right": Right.VALUES}
-
 
 WORK: Final = {"right": Right.WORK}
 
-
 JUDGE: Final = {"right": Right.JUDGE}
-
 
 SETTINGS: Final = {"right": Right.SETTINGS}
 
-
 NOTICES: Final = {"right": Right.NOTICES}
-
 
 REPORTS: Final = {"right": Right.REPORTS}
 
-
 LINKS: Final = {"right": Right.LINKS}
-
 
 OWN: Final = STATE | {"own": True}
 """For routes that manage the user's own account."""
-
 
 AUTO_REFRESH: Final = STATE | {"automatic": True}
 """For routes that an open page requests automatically, without user action."""

@@ -43,80 +43,61 @@ CorrelationId = Annotated[
     ),
 ]
 
-
 Before = Annotated[
     float | None,
     QueryParameter(ge=0, le=1e12, description="Pagination cursor: `more` from the previous page"),
 ]
 
-
 Since = Annotated[
     float | None, QueryParameter(ge=0, le=1e12, description="Only items at or after this Unix timestamp")
 ]
 
-
 ByPeople = Annotated[bool, QueryParameter(description="Only actions performed by users")]
-
 
 Day = Annotated[
     str | None, QueryParameter(max_length=10, description="YYYY-MM-DD, Moscow time; defaults to today")
 ]
 
-
 ConflictState = Annotated[str, QueryParameter(name="state", pattern="^(open|resolved|decided|void)$")]
 
-
 ReportState = Annotated[str, QueryParameter(name="state", pattern=f"^({'|'.join(citizen.STATES)})$")]
-
 
 WaitingState = Annotated[
     str | None, QueryParameter(name="state", pattern=f"^({'|'.join(pairs.LIST_STATES)})$")
 ]
-
 
 DoctorKey = Annotated[
     str | None,
     QueryParameter(pattern="^[0-9a-f]{16,128}$", description="A key from `doctors` in the response"),
 ]
 
-
 PatientOf = Annotated[
     int | None, QueryParameter(ge=0, le=2**53, description="A record ID: only items of that record's patient")
 ]
 
-
 RecordId = Annotated[int | None, QueryParameter(ge=0, le=2**53, description="Only items of this record")]
-
 
 EndsBefore = Annotated[
     float | None, QueryParameter(ge=0, le=1e12, description="Only items before this Unix timestamp")
 ]
 
-
 DocumentState = Annotated[str, QueryParameter(name="state")]
-
 
 DocumentIds = Annotated[
     list[Annotated[int, Meta(ge=0, le=2**53)]], QueryParameter(max_items=documents.MAX_BATCH)
 ]
 
-
 SIGNER: Final = {"signer": lambda user: user.snils}
 
-
 Lang = Annotated[Literal["ru", "en"], QueryParameter()]
-
 
 Month = Annotated[
     str | None, QueryParameter(max_length=7, description="YYYY-MM, Moscow time; replaces `hours`")
 ]
 
-
 Hours = Annotated[float, QueryParameter(gt=0, le=744)]
 
-
 Order = Annotated[Literal["oldest", "newest", "field"], QueryParameter()]
-
 
 RECORD_FILTERS: Final = {
     "clinic": Annotated[
@@ -131,19 +112,15 @@ RECORD_FILTERS: Final = {
 }
 """List filters for API clients, equivalent to those on the console's pages."""
 
-
 Only = Annotated[
     Literal["all", "deletes", "others"], QueryParameter(description="Only deletions, or only other changes")
 ]
 
-
 VALUES: Final = {"values": lambda user: user.may(Right.VALUES)}
 """Includes record values only if the user has permission to view them."""
 
-
 OWN: Final = {"organization": lambda user: user.organization}
 """Restricts a clerk to the clerk's own organization."""
-
 
 ROUTES: Final = (
     # items that need manual review

@@ -20,31 +20,23 @@ from medmost.translation import gettext as _
 MAX_DIFF_CHARS = 2000
 """Maximum length for a character-level diff. Longer diffs are too slow to compute and hard to read."""
 
-
 MIN_DIFF_SIMILARITY: Final = 0.5
 """Less similar values are unrelated, so the characters that they happen to share are not worth showing."""
 
-
 DATE_FORMATS: Final[Mapping[Lang, str]] = {"ru": "%d.%m.%Y", "en": "%Y-%m-%d"}
-
 
 _DATE: Final = re.compile(r"(\d{4})-(\d\d)-(\d\d)(?:T(\d\d:\d\d)(?::00|(:\d\d(?:\.\d+)?))?(?:\+03:00)?)?")
 
-
 _SAFETY_STOP: Final = re.compile(r"(\w+):(\w+)(?:/(\d+))?")
-
 
 _LATIN: Final = re.compile("[A-Za-z]+")
 
-
 _CYRILLIC: Final = re.compile("[А-Яа-яЁё]")
-
 
 _LOOKALIKE_CHARACTERS: Final = {
     "\u2010\u2011\u2012\u2013\u2212": "hyphen",
     "\u00a0\u202f\u2009": "space",
 }
-
 
 DiffFragment = tuple[str, bool]
 """A text fragment, and whether it differs from the other side's value."""
@@ -254,7 +246,6 @@ _COMMAND_LABELS: Final = {
     "gate show": Label("Promotion criteria"),
 }
 
-
 _COMMAND: Final = re.compile(f"medmost ({'|'.join(_COMMAND_LABELS)})")
 
 
@@ -278,7 +269,6 @@ def describe_value_class(value_class: str) -> Message:
 
 
 _SIZED_VALUE_CLASS: Final = re.compile(r"(text of|list of) (\d+)(?: (letters|digits|characters))?")
-
 
 _SIZE_WORDS: Final = {word.en: word for word in (_("text of"), _("list of"))}
 _CONTENT_WORDS: Final = {"letters": _("(letters)"), "digits": _("(digits)")}
@@ -316,7 +306,6 @@ _VALUE_CLASSES: Final = {
 
 The phrases are stored with invalid records and appear in JSON, so only their display texts can be reworded.
 """
-
 
 _DATE_LETTERS: Final = str.maketrans("YMDHS", "ГМДЧС")
 _DATE_PATTERN: Final = re.compile(r"\b(?:YYYY|MM|DD|HH|SS)(?:[-.:/ T]?(?:YYYY|MM|DD|HH|SS))+\b")

@@ -450,5 +450,4 @@ LENSES: dict[str, Lens] = {
     ),
 }
 
-
 TIME_CANONS = ("time", "moment", "instant", "date")

@@ -2,24 +2,28 @@
 
 import hashlib
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from functools import cache
 from pathlib import Path
+from typing import Any
 
 import msgspec
+from msgspec.structs import replace
 
 from medmost.domain.errors import Fatal
 from medmost.domain.kinds import BUILTIN_KINDS
-from medmost.domain.record import Side
+from medmost.domain.record import BOTH, Side
 from medmost.files.yaml_source import YamlSource
 from medmost.mapping import crosswalk
 from medmost.mapping.checks.run import KindChecker, check_across_kinds
 from medmost.mapping.compiler import KindMapping
 from medmost.mapping.crosswalk import CrosswalkTable, load_crosswalks, with_codes
-from medmost.mapping.example_times import with_canonical_times
-from medmost.mapping.language import KindRule, load_rules
+from medmost.mapping.formats import LENSES
+from medmost.mapping.language import KindRule, RowField, load_rules
 from medmost.mapping.later_fields import is_later_field
 from medmost.mapping.restrictions import withholding_services
 from medmost.mapping.time_zones import ZONED_KINDS
+from medmost.mapping.value_errors import BadValue
 from medmost.translation import gettext as _
 
 BUILTIN_DIR = Path(__file__).parent / "kinds"
@@ -201,3 +205,24 @@ def _parents_first(mappings: Mapping[str, KindMapping]) -> dict[str, KindMapping
     for name in mappings:
         visit(name, ())
     return placed
+
+
+def with_canonical_times(rule: KindRule) -> KindRule:
+    """Return the rule with canonical example times, so ``2026-11-23 07:00:00Z`` is a valid example."""
+    fields = (replace(_canonical(field), rows=tuple(map(_canonical, field.rows))) for field in rule.fields)
+    return replace(rule, fields=tuple(fields))
+
+
+def _canonical[F: RowField](field: F) -> F:
+    lenses = [LENSES.get(location.form or "") for side in BOTH if (location := field.location(side))]
+    if not any(lens is not None and lens.canon in ("time", "moment") for lens in lenses):
+        return field
+    examples = tuple(replace(example, value=_time(example.value)) for example in field.examples)
+    return replace(field, example=_time(field.example), examples=examples)
+
+
+def _time(value: Any) -> Any:
+    if isinstance(value, str):
+        with suppress(BadValue):  # the example check reports an invalid time with its line
+            return LENSES["time or date ISO"].read(value) or value
+    return value

@@ -14,13 +14,10 @@ from medmost.translation import gettext as _
 
 Short = Annotated[str, msgspec.Meta(max_length=500)]
 
-
 SideName = Annotated[str, msgspec.Meta(pattern="^(gosuslugi|emias)$")]
-
 
 LocalizedText = dict[str, str]
 """A text in both languages, keyed by `ru` and `en`."""
-
 
 PREVIEW: Final = "preview_effect"
 """The argument on the control socket that asks for an operation's effect instead of running it."""

@@ -25,7 +25,6 @@ from medmost.translation import Message
 Cursor = dict[str, Any]
 """A position in a system's change feed. It is stored as JSON, and only the adapter interprets it."""
 
-
 KnownRecords = Callable[[str, Mapping[str, int]], Awaitable[set[str]]]
 """A callback that takes a kind and a ref -> version mapping, and returns the refs stored at that version."""
 

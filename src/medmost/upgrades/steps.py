@@ -5,16 +5,15 @@ from dataclasses import dataclass
 from typing import Final
 
 from medmost.store import settings
+from medmost.store.records.consents import link_counts
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.indexes import clinics
 from medmost.upgrades import (
     acknowledgments,
-    episodes,
     held_pairs,
     indexes,
     leftover_values,
-    linked_citizens,
     offered_slots,
     route_streaks,
     slot_rows,
@@ -40,14 +39,24 @@ class Step:
     """Whether the main path relies on the step. A step that reads every pair must not delay the start."""
 
 
+def _store_episodes_time(tx: Transaction, context: Context, _after: int) -> None:
+    """Store the time before which FHIR records were read without their Encounters' and Patients' labels."""
+    settings.set_setting(tx, settings.EPISODES_READ_SINCE, str(context.clock.now()))
+
+
+def _count_linked_citizens(tx: Transaction, _context: Context, _after: int) -> int | None:
+    """Count the linked citizens once, because releases up to 0.11.0 did not store their number."""
+    return 0 if link_counts.count_next_batch(tx) else None
+
+
 STEPS: Final = (
     Step("upgrade.route_streaks", route_streaks.convert, delays_start=True),
     Step("upgrade.causes", indexes.classify_causes, delays_start=True),
     Step("upgrade.missing_values", held_pairs.adopt_missing_values, delays_start=True),
     Step("upgrade.rejections", held_pairs.reopen_rejections, delays_start=True),
-    Step("upgrade.episodes", episodes.store_time, delays_start=True),
+    Step("upgrade.episodes", _store_episodes_time, delays_start=True),
     Step("upgrade.acknowledgments", acknowledgments.convert, delays_start=True),
-    Step("upgrade.linked_citizens", linked_citizens.count),
+    Step("upgrade.linked_citizens", _count_linked_citizens),
     Step("upgrade.schedule_index", offered_slots.index_schedules),
     Step("upgrade.specialty_systems", specialty_systems.convert),
     Step("upgrade.links", held_pairs.review_unchecked_links),

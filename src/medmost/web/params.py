@@ -13,17 +13,13 @@ from medmost.web.ports import ConsolePorts
 
 OneKind = Annotated[str | None, QueryParameter(max_length=64, description="Only this data type")]
 
-
 After = Annotated[
     int | None, QueryParameter(ge=0, le=2**53, description="Pagination cursor: `more` from the previous page")
 ]
 
-
 ShortText = Annotated[str | None, QueryParameter(max_length=100)]
 
-
 Id = Annotated[int, PathParameter(ge=0, le=2**53)]
-
 
 LIST_PAGE_SIZE: Final = 50
 
@@ -43,12 +39,9 @@ def is_htmx_request(request: WebRequest) -> bool:
 OPEN: dict[str, Any] = {"right": Right.OPEN}
 """Marks a public route. It must expose only numbers and codes, or verify a webhook signature."""
 
-
 Ports = NamedDependency[SkipValidation[ConsolePorts]]
 
-
 EMPTY_MAPPING: Final[Mapping[str, str]] = MappingProxyType({})
-
 
 PAGE_SIZE: Final = 50
 

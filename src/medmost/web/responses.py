@@ -27,7 +27,6 @@ class ProblemDetails(msgspec.Struct, kw_only=True):
 
 PROBLEM_JSON = "application/problem+json"
 
-
 _STATUS_BY_CODE: Final = {
     "MM-WEB-CSRF": 403,
     "MM-WEB-PROVE": 403,
@@ -46,16 +45,13 @@ _STATUS_BY_CODE: Final = {
     "MM-NTF-NOSILENCE": 404,
 }
 
-
 _STATUS_BY_SUFFIX: Final = {"NONE": 404, "GONE": 409, "STALE": 409, "OVER": 409, "SAME": 403}
 """HTTP statuses for error code suffixes, which have the same meaning in every code family."""
-
 
 _SERVER_ERROR_PREFIXES: Final = tuple(
     f"MM-{family}-" for family in ("CFG", "KEY", "STATE", "STO", "SYS", "QUEUE", "OPENID")
 )
 """Code prefixes of server-side failures. Other codes indicate client errors by default."""
-
 
 _STATUS_DESCRIPTIONS = {
     400: "Invalid request",
@@ -66,7 +62,6 @@ _STATUS_DESCRIPTIONS = {
     429: "Too many requests",
     503: "Service temporarily unavailable",
 }
-
 
 PROBLEMS = {
     code: ResponseSpec(ProblemDetails, description=text, generate_examples=False, media_type=PROBLEM_JSON)

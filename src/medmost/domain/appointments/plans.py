@@ -9,7 +9,7 @@ from enum import Enum, auto
 from msgspec.structs import replace
 
 from medmost.domain.appointments import answers
-from medmost.domain.appointments.details import clear_details, cleared_details, values_to_clear
+from medmost.domain.appointments.answers import is_own_ending
 from medmost.domain.appointments.table import ENDED, NONE, Action, Flow, Phase
 from medmost.domain.appointments.values import (
     Situation,
@@ -35,7 +35,7 @@ from medmost.domain.merge import (
 from medmost.domain.reasons import HOLDS, Reason
 from medmost.domain.record import BOTH, Fields, Pair, Side
 from medmost.domain.states import Hold, Presence
-from medmost.domain.summaries import summary_of
+from medmost.domain.summaries import filled_details, summary_of
 from medmost.translation import Message
 
 DOUBTS = HOLDS - {Reason.DUPLICATE} | {Reason.DISPUTED, Reason.DISOWNED}
@@ -446,3 +446,43 @@ def _rejection(pair: Pair, kind: Kind, reason: Message, now: float) -> dict[Side
         values = rejection_values(kind, "", "slot_taken") if is_upcoming and not awaits_source else None
     fields = {name: reason.ru if value is None else value for name, value in (values or {}).items()}
     return {Side.GOSUSLUGI: PlannedWrite("put", fields)} if fields else {}
+
+
+def values_to_clear(pair: Pair, kind: Kind) -> Fields:
+    """Return an empty value for each detail that the copy of a deleted visit may still have.
+
+    The visit may have been entered on a namesake's card, and the clinic has no record left to correct
+    (rule: booking-has-a-reason).
+    """
+    copy = pair.gosuslugi
+    summary = summary_of(kind, copy)
+    if pair.emias.presence != Presence.GONE or summary is None or not kind.is_remote(Side.GOSUSLUGI):
+        return {}
+    if copy.current is not None:
+        return dict.fromkeys(filled_details(kind, copy.current))
+    return dict.fromkeys(kind.detail_fields) if summary.has_details or not summary.is_cancelled else {}
+
+
+def clear_details(pair: Pair, kind: Kind, result: MergeResult) -> None:
+    """Extend the plan for a copy that stays, and record the citizen's edits that it replaces."""
+    copy = pair.gosuslugi
+    names = values_to_clear(pair, kind).keys()
+    for name in names:
+        result.add_write(Side.GOSUSLUGI, name, None)
+        if changed(copy, name):
+            result.decided.append(AutoResolution(name, Side.EMIAS, (copy.current or {})[name]))
+    is_ignored = is_own_ending(kind, copy.current or {}) and not names.isdisjoint(pair.review_fields)
+    if is_ignored:  # the portal has accepted the cancellation, but has kept these values
+        result.writes[Side.GOSUSLUGI] = PlannedWrite("delete", {})
+    replace_copy(pair, result)
+
+
+def cleared_details(kind: Kind, copy: Fields) -> list[str]:
+    """Return the details that are empty because of medmost, and not because of the citizen.
+
+    The baseline cannot tell: it is outdated after a suspension of the link or a restore.
+    """
+    if not is_own_ending(kind, copy):
+        return []
+    filled = filled_details(kind, copy)
+    return [name for name in kind.detail_fields if name not in filled]

@@ -264,7 +264,6 @@ In the shadow stage, a user reviews every case, so samples are small. The produc
 requires 99% accuracy at 95% confidence, and users continue to review samples afterward.
 """
 
-
 THRESHOLDS = tuple(
     name for name in Profile.__struct_fields__ if name not in ("critical", "covered", "set_aside")
 )

@@ -19,7 +19,6 @@ ORGANIZATION = ("organization_oid", "clinic_oid")
 MIN_SIMILARITY = 0.6
 """Minimum fraction of equal values for matching two records that have different keys."""
 
-
 MAX_TYPO_DISTANCE = 2
 """Maximum number of differing characters in a typo: one wrong digit or two transposed digits."""
 _DIRECTION_LABELS = {

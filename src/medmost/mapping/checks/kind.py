@@ -43,7 +43,6 @@ RESOURCES = frozenset(
 )
 """The resources of HL7 FHIR R4 (4.0.1, https://hl7.org/fhir/R4/resourcelist.html) that a kind may name."""
 
-
 PATIENT_CANON = "policy"
 
 

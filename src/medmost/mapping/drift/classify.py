@@ -32,7 +32,6 @@ MIN_SIMILARITY = 0.55
 _LOOSE = frozenset({"text", "name", "code"})
 """Formats that accept any text. For these, only name similarity can identify a renamed field."""
 
-
 AMOUNTS = frozenset({"text", "whole", "number"})
 """The types that are valid for a numeric field that also accepts text."""
 

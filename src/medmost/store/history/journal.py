@@ -38,7 +38,6 @@ SYSTEM_ACTOR = "medmost"
 ENTRIES = 50
 """The number of entries fetched per query. It is small because each entry may list a full page of pairs."""
 
-
 Head = Deferred[tuple[int, bytes] | None]
 """The deferred sequence number and hash of a writer's last entry."""
 

@@ -2,5 +2,5 @@
 
 `expected_write` computes the record that medmost would have written, `compare` records how the second entry
 differs from it, and `deadlines` handles second entries that are overdue. `booked_slots` keeps a slot
-available for the second entry of its visit. `false_matches` separates records that only looked like a typo.
+available for the second entry of its visit. `compare` also separates records that only looked like a typo.
 """

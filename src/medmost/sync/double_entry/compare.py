@@ -10,11 +10,11 @@ from medmost.domain.rollout.double_entry import RECORD
 from medmost.domain.rollout.stages import Stage
 from medmost.domain.states import Hold, Presence
 from medmost.store.controls import comparisons, trials
-from medmost.store.controls.comparisons import VOID, WAITING, EntryComparison
+from medmost.store.controls.comparisons import VOID, WAITING, ComparedValues, EntryComparison
 from medmost.store.controls.trials import Trial
+from medmost.store.records import pairs
 from medmost.store.records.pairs import PairRow
-from medmost.sync.double_entry.expected_write import close, compare_entry, invalid_field_names
-from medmost.sync.double_entry.false_matches import undo_false_match
+from medmost.sync.double_entry.expected_write import ComparedEntry, close, compare_entry, invalid_field_names
 from medmost.sync.pairs.appointments.forwarded_bookings import is_reported_elsewhere
 from medmost.sync.pairs.organizations.first_copies import has_had_copy, is_disconnected
 from medmost.sync.pairs.planning import plan_pair
@@ -232,3 +232,27 @@ def _compare_again(
                 corrected, verdict=observation.side.value, judged_at=work.now, judged_by=JUDGED_BY_CORRECTION
             )
         comparisons.save(work.tx, corrected, comparison)
+
+
+def undo_false_match(work: UnitOfWork, row: PairRow, side: Side) -> None:
+    """Let each record await its own entry, if the real one arrives in `side` and the similar one remains."""
+    for comparison in comparisons.unresolved_for_pair(work.tx, row.pair.id):
+        is_unreviewed = comparison.verdict == ComparisonVerdict.UNDECIDED and comparison.target is side
+        partner = _partner_of(work, comparison) if is_unreviewed else None
+        if partner is None or partner.pair.side(side).ref == row.pair.side(side).ref:
+            continue
+        for merged in comparisons.of_pairs(work.tx, [partner.pair.id]):
+            is_merged = (merged.verdict, merged.operation, merged.source) == (VOID, "create", side)
+            if not is_merged or (result := compare_entry(work.context, partner, merged)) is None:
+                continue
+            if RECORD in result.differing:
+                comparisons.save(work.tx, replace(merged, verdict=WAITING, closed_at=None), merged)
+            missing = ComparedEntry(comparison.fields, (RECORD,), ComparedValues())
+            close(work.tx, work.context, replace(comparison, answered=False), missing)
+
+
+def _partner_of(work: UnitOfWork, comparison: EntryComparison) -> PairRow | None:
+    cipher = work.context.cipher
+    if (partner := comparisons.values_of(work.tx, cipher, comparison).partner) is None:
+        return None
+    return work.rows.get(partner) or next(iter(pairs.without_locks(work.tx, cipher, [partner])), None)

@@ -167,7 +167,6 @@ ACCOUNT = (
 )
 """The settings that identify a system and the account in it. Renewable keys and certificates are excluded."""
 
-
 RELEASED: Final = {
     "gosuslugi": "6ae5a842d188eba697116b092150b1d6",
     "emias": "404aee1ac514bdb6c8c2fcd5d98ff8a5",

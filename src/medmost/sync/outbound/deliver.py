@@ -13,12 +13,14 @@ import structlog
 from medmost import failures
 from medmost.domain.duplicates import are_different
 from medmost.domain.errors import MedmostError, StatementTimeout
+from medmost.domain.placeholders import RECORD_FAILED
 from medmost.domain.record import Observation, Side
 from medmost.domain.states import SendResult
 from medmost.domain.traffic.bulkheads import SlotsSnapshot
 from medmost.domain.traffic.priorities import Priority, Rotation
 from medmost.queue.embedded import Wakeup
 from medmost.store.database import Database
+from medmost.store.history import events, journal
 from medmost.store.records import pairs, refs
 from medmost.store.records.outbox import deliveries
 from medmost.store.timeouts import TimeoutGuard
@@ -26,7 +28,6 @@ from medmost.store.transaction import Transaction
 from medmost.sync.drift.schema_check import SchemaCheck
 from medmost.sync.outbound.broker_consumer import BrokerFeed, ClaimFilter
 from medmost.sync.outbound.claim import EMPTY_CLAIM, Claimed, claim
-from medmost.sync.outbound.failed_deliveries import hold_delivery
 from medmost.sync.outbound.patient_turns import start_turns
 from medmost.sync.outbound.results import apply_results
 from medmost.sync.outbound.send import MatchType, OutboundRequest, Outcome, not_sent, send
@@ -441,3 +442,27 @@ class Deliverer:
             self._written = None
             self._is_one_time_run = False
             self._slots.set_command_kinds(None)
+
+
+async def hold_delivery(
+    context: Context, database: Database, side: Side, pair: int, error: Exception, *, token: int | None = None
+) -> None:
+    """Hold a delivery that has caused an unexpected exception, so that the others continue.
+
+    It is a due delivery or, if `token` is given, the one that is in flight under that token.
+
+    The pair is not loaded, because its content may be the cause of the exception. An unconfirmed write stays
+    recorded, so a retry starts with a read-back (rule: look-before-repeat).
+    """
+    event = "a delivery cannot be processed, holding it as a dead letter"
+    failures.report(error, event, RECORD_FAILED, system=side.value, pair=pair)
+    await database.write(partial(_hold, context=context, side=side, pair=pair, token=token))
+
+
+def _hold(tx: Transaction, context: Context, side: Side, pair: int, token: int | None) -> None:
+    kind = deliveries.mark_failed(tx, pair, side.value, RECORD_FAILED, token)
+    now = context.clock.now()
+    if kind is not None:
+        events.add_event(tx, now, "dead", system=side.value, kind=kind, code=RECORD_FAILED)
+        entry = {"act": "answer", "side": side.value, "code": RECORD_FAILED, "pairs": {str(pair): "dead"}}
+        journal.append(tx, context.writer, now, entry, [pair])

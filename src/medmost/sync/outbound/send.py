@@ -93,7 +93,6 @@ def not_sent(request: OutboundRequest) -> Outcome:
 
 MatchType = Literal["own", "duplicate", "unrelated"]
 
-
 MatchClassifier = Callable[[OutboundRequest, Observation], Awaitable[MatchType]]
 """A function that classifies a record returned by a search.
 

@@ -251,7 +251,6 @@ _FILTERS: Final[dict[str, Callable[..., object]]] = {
 }
 """Template filters for binary data. The checksum algorithm that a service expects is not always known."""
 
-
 MAX_CACHED_FRAGMENTS: Final = 20_000
 
 

@@ -10,7 +10,7 @@ from medmost.domain.record import Pair
 from medmost.mapping.compiler import KindMapping
 from medmost.store.records import compression, pairs
 from medmost.store.transaction import Transaction
-from medmost.sync.pairs.dictionaries import dictionaries_of
+from medmost.sync.pairs.unit_of_work import dictionaries_of
 from support.memory.app import MemoryEnv, memory_env
 from support.memory.erasure import ANNA, NAMES, populate_patients, result
 

@@ -42,7 +42,6 @@ TITLES = {
 }
 """Russian and English titles of the retention classes in `store.retention`."""
 
-
 app = typer.Typer()
 
 

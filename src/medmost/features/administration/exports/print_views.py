@@ -158,7 +158,6 @@ SHEETS: Final[dict[str, tuple[Label, tuple[Label, ...], Reader]]] = {
 }
 """The title, the columns after the record column and the query function of each list."""
 
-
 _FILTERS: Final = {
     "conflicts": ("kind", "state", "field", "clinic", "older", "whose", "order"),
     "waiting": ("task", "kind", "state", "clinic", "whose"),

@@ -30,7 +30,6 @@ from medmost.translation import gettext as _
 
 app = typer.Typer()
 
-
 NameArgument = Annotated[str, typer.Argument(help="user name")]
 SnilsOption = Annotated[
     str, typer.Option("--snils", help="a doctor's SNILS; the doctor sees only their own documents")

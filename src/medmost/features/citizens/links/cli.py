@@ -32,7 +32,6 @@ from medmost.translation import gettext as _
 
 app = typer.Typer()
 
-
 Values = Annotated[bool, typer.Option("--values", help="show policy numbers and consents (personal data!)")]
 
 

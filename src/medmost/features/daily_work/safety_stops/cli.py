@@ -25,7 +25,6 @@ from medmost.translation import gettext as _
 PAGE: Final = 100
 """The number of records that one command prints."""
 
-
 app = typer.Typer()
 
 

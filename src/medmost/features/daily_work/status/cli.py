@@ -22,14 +22,12 @@ from medmost.translation import gettext as _
 
 REVIEW_STATES: Final = ("conflict", "invalid", "ambiguous", "quarantined", "refused")
 
-
 EXCLUDED_STATES: Final = {
     "no_consent": _("Records not counted because there is no consent: {count}"),
     "foreign": _("Records not counted because they are not in the source system: {count}"),
     "withheld": _("Records not counted because they are withheld from the patient: {count}"),
     "unsent": _("Records not counted because their channel does not send them: {count}"),
 }
-
 
 TONE_STYLES: Final = {"good": "green", "bad": "red", "": "dim"}
 DELIVERIES: Final = ("due", "in_flight", "waiting", "awaiting_answer", "dead")

@@ -36,9 +36,7 @@ REVIEW_FILTERS: Final = {
 }
 """The pair states that need an operator's decision, and the filter of the task list for each."""
 
-
 EXCLUDED_STATES: Final = ("no_consent", "foreign", "withheld", "unsent")
-
 
 DELIVERIES: Final = ("due", "in_flight", "waiting", "awaiting_answer", "dead")
 
@@ -46,7 +44,6 @@ DELIVERIES: Final = ("due", "in_flight", "waiting", "awaiting_answer", "dead")
 # warn if fewer seconds (token) or days (certificate) remain
 TOKEN_WARNING_SECONDS = 60
 CERTIFICATE_WARNING_DAYS = 30
-
 
 SLOW_DELIVERY_SECONDS: Final = 900
 """The age at which the oldest pending delivery is highlighted."""

@@ -31,14 +31,11 @@ from medmost.web.rendering import page, render_screen, render_template
 
 UPDATE_INTERVAL_SECONDS: Final = 2.0  # seconds between server-sent updates
 
-
 LIVE_PARTS: Final = {"queue": "queue.html", "now": "summary.html", "kinds": "kinds.html"}
 """The template of each server-sent event."""
 
-
 TONES: Final = {"all_paused": "bad", "unhealthy": "bad", "partly_paused": "busy"}
 """The color for each health state. It applies to every console page and its browser tab."""
-
 
 COUNTED_PAGES: Final = (
     "tasks",
@@ -55,14 +52,11 @@ COUNTED_PAGES: Final = (
 )
 """The menu entries that display the number of items waiting for any user."""
 
-
 APPROVAL_PAGES: Final = ("/bulk", "/clinics", "/stages", "/mappings")
 """The menu entries that display the number of proposals that the current user can approve."""
 
-
 SPANS: Final = (8, 12, 24, 72)
 """The periods offered for the shift report, in hours."""
-
 
 Hours = Annotated[float, QueryParameter(gt=0, le=744)]
 Month = Annotated[str, QueryParameter(max_length=7)]

@@ -34,7 +34,6 @@ SEVERITY: Final = {
 }
 """The severity of each type of warning."""
 
-
 PAGES: Final = {
     "outage": "/systems",
     "denied": "/systems",
@@ -50,20 +49,16 @@ PAGES: Final = {
 }
 """The console page on which an operator handles each type of problem."""
 
-
 MAX_LISTED_PARTS: Final = 12
 """The maximum number of parts listed for a concern. Additional parts are only counted."""
 
-
 CERTIFICATE_WARNING_DAYS: Final = 30
-
 
 _CERTIFICATE_CODES: Final = (
     (1, "MM-CERTIFICATE-DAY"),
     (7, "MM-CERTIFICATE-WEEK"),
     (30, "MM-CERTIFICATE-MONTH"),
 )
-
 
 _APPROVAL_RIGHTS: Final = {
     "/bulk": Right.BULK,

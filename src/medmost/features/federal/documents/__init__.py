@@ -11,8 +11,7 @@ Gosuslugi as registered documents. The modules are best read in this order:
 4. `remd.registration` submits the document, and searches for it if РЭМД does not respond. If РЭМД rejects an
    entire organization, `remd.blocked_organizations` holds back its other documents.
 5. `remd.callbacks` receives the asynchronous result. `remd.outcomes` records it and presents a registered
-   document as the record in Gosuslugi. `remd.error_table` decides who must act on a rejection, and
-   `repeated_signatures` tells a doctor why a document has returned.
+   document as the record in Gosuslugi. `remd.error_table` decides who must act on a rejection.
 
 `retry_rejected` retries rejected records whose document has changed. `dry_run` validates documents in the
 `shadow` stage, and `remd.reconcile` compares them with РЭМД during an audit. `check_summary`, `rules`

@@ -12,6 +12,7 @@ from typing import Final
 from uuid import UUID
 
 import msgspec
+from msgspec.structs import replace
 
 from medmost.domain.errors import Fatal, Refused
 from medmost.domain.record import Doc, Fields, Side
@@ -21,12 +22,11 @@ from medmost.features.federal.documents.cda.parse import creation_time
 from medmost.features.federal.documents.cda.times import parse_timestamp
 from medmost.features.federal.documents.drafts import Draft, DraftBuilder, missing_data_error
 from medmost.features.federal.documents.remd.outcomes import advance
-from medmost.features.federal.documents.repeated_signatures import last_taken_version, with_return_reason
 from medmost.features.federal.documents.signatures import Signature, validate_signature
 from medmost.features.federal.documents.stored_files import matching_draft, with_source
 from medmost.store import settings
 from medmost.store.channels import documents
-from medmost.store.channels.documents import DocumentContents, StoredDocument
+from medmost.store.channels.documents import DocumentContents, ReturnReason, StoredDocument
 from medmost.store.database import Database
 from medmost.store.history import journal
 from medmost.store.records import pairs
@@ -373,3 +373,35 @@ def release(tx: Transaction, context: Context, ids: Sequence[int], code: str = "
     if rejected:
         finish(work, again=rejected)
     return rejected
+
+
+def last_taken_version(versions: Sequence[StoredDocument], source_version: int) -> int:
+    """Return the highest version number that a record's next file must skip, or 0.
+
+    A forbidden version is skipped only if its record is sent again unchanged, which an operator must request.
+    """
+    return max(
+        (
+            document.version
+            for document in versions
+            if document.contents.number_taken
+            or (document.contents.is_version_forbidden and document.made_from == source_version)
+        ),
+        default=0,
+    )
+
+
+def with_return_reason(unsigned: StoredDocument, versions: Sequence[StoredDocument]) -> StoredDocument:
+    """Return an unsigned document with the reason why its doctor is asked again, if that is the case."""
+    previous = max(versions, key=lambda document: (document.changed_at, document.id), default=None)
+    if previous is None or previous.state is DocumentState.REGISTERED:
+        return unsigned
+    earlier = previous.contents
+    if earlier.doctor != unsigned.contents.doctor:
+        return unsigned
+    reason = earlier.return_reason
+    if previous.state is not DocumentState.UNSIGNED:
+        detail = earlier.rejection if previous.state is DocumentState.REFUSED else ""
+        reason = ReturnReason(is_signature_rejected=earlier.by_doctor is None, detail=detail)
+    returns = earlier.returns if previous.made_from == unsigned.made_from else 0
+    return replace(unsigned, contents=replace(unsigned.contents, return_reason=reason, returns=returns))

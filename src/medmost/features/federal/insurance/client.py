@@ -31,10 +31,8 @@ from medmost.translation import gettext as _
 
 ACTION: Final = "http://ffoms.ru/services/tfoms/"
 
-
 TIMEOUT_SECONDS: Final = 20.0
 """The request timeout in seconds."""
-
 
 READY = "готов"
 FAILED = "ошибка"

@@ -131,7 +131,6 @@ _LABELS: Final[dict[str, Message]] = {
     "quarantined": _("quarantined"),
 }
 
-
 LABELS: Final = TitledTexts(_LABELS)
 
 

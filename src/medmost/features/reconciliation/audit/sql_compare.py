@@ -150,7 +150,6 @@ RESET_TEMP_TABLES: Final = (
 )
 """The statements that reset the temporary tables left by the previous kind's comparison."""
 
-
 SIDES = (Side.GOSUSLUGI, Side.EMIAS)
 BATCH = 500
 WIDE_ROW_FACTOR = 4

@@ -14,7 +14,6 @@ from medmost.translation import gettext as _
 
 app = typer.Typer()
 
-
 RunTypeArgument = Annotated[str, typer.Argument(help="audit, plan or migration")]
 
 

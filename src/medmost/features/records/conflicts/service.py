@@ -11,7 +11,7 @@ from medmost.app import App
 from medmost.domain import decisions, pairing
 from medmost.domain.errors import Fatal
 from medmost.domain.merge import WHOLE_RECORD
-from medmost.domain.record import BOTH, Side
+from medmost.domain.record import BOTH, Side, SideState
 from medmost.domain.states import Presence, View
 from medmost.domain.values.moscow_time import MOSCOW
 from medmost.features.common.service import (
@@ -28,7 +28,6 @@ from medmost.features.records.assignments.service import check_not_assigned_to_o
 from medmost.features.records.conflicts.decision_effects import deletion_by, effect_of_decision
 from medmost.features.records.conflicts.entered_values import doubt_about
 from medmost.features.records.conflicts.grouping import annotate_similar
-from medmost.features.records.conflicts.last_edits import last_edits
 from medmost.features.records.conflicts.restore_service import DECIDED, restorable_sides
 from medmost.features.records.conflicts.schemas import (
     Conflict,
@@ -36,6 +35,7 @@ from medmost.features.records.conflicts.schemas import (
     ConflictPage,
     ConflictRow,
     DisputedField,
+    LastEdit,
     ListConflictPage,
     ListConflicts,
     ListDisputedFields,
@@ -405,3 +405,35 @@ def _decide_presence(row: PairRow, winner: Side | None) -> None:
         row.pair.side(winner).delete_approved = True
         # If the record is created there again, it is merged without a baseline.
         row.pair.side(winner).baseline = None
+
+
+def last_edits(conflict: StoredConflict, row: PairRow, values: bool) -> dict[str, LastEdit]:
+    """Return the last change in each system for an open conflict.
+
+    A system is omitted if it reports no timestamp. If `values` is true, the author is included if the system
+    reports one.
+    """
+    if conflict.state != "open":
+        return {}
+    edits = {side.value: _last_edit(conflict, side, row.pair.side(side), values) for side in BOTH}
+    return {side: edit for side, edit in edits.items() if edit is not None}
+
+
+def _last_edit(
+    conflict: StoredConflict, side: Side, state: SideState, include_author: bool
+) -> LastEdit | None:
+    conflict_value = conflict.gosuslugi if side is Side.GOSUSLUGI else conflict.emias
+    edit = state.edits.get(conflict.field)
+    if (
+        edit is not None
+        and conflict.field != WHOLE_RECORD
+        and (state.current or {}).get(conflict.field) == conflict_value
+    ):
+        return LastEdit("field", edit.at.timestamp(), edit.by if include_author else "")
+    if state.stamp is None:
+        return None
+    return LastEdit(
+        "gone" if state.presence == Presence.GONE else "record",
+        state.stamp.timestamp(),
+        state.author if include_author else "",
+    )

@@ -50,14 +50,11 @@ from medmost.web.rendering import render_screen
 
 STATES: Final = ("open", "resolved", "decided", "void")
 
-
 MAX_CHOICES: Final = 200
 """The maximum size of a dictionary that a form offers as a list of choices."""
 
-
 ROW_POLL_SECONDS: Final = 30.0
 """The number of seconds after a decision during which its list row polls for the result."""
-
 
 SIDES: Final = (("gosuslugi", "emias"), ("emias", "gosuslugi"))
 

@@ -3,10 +3,13 @@
 import asyncio
 from datetime import datetime, timedelta
 from pathlib import Path
+from typing import Any
 
 from medmost.app import App
 from medmost.domain.errors import Fatal
+from medmost.domain.kinds import DOUBLE_ENTRY_KINDS
 from medmost.domain.rollout.criteria import ComparisonVerdict
+from medmost.domain.rollout.stages import bucket_of
 from medmost.domain.values import parse
 from medmost.domain.values.moscow_time import MOSCOW
 from medmost.features.common.service import coded_value_labels, field_title, resolve_kinds
@@ -30,10 +33,12 @@ from medmost.features.rollout.double_entry.schemas import (
     ShowEntry,
     ShowNeeded,
 )
-from medmost.features.rollout.double_entry.scope import needed
 from medmost.operations.effects import Effect, Loss
 from medmost.store.controls import comparisons, stages
+from medmost.store.controls import stages as kind_stages
+from medmost.store.records.consents.links import patient_index
 from medmost.store.transaction import Transaction
+from medmost.sync.pairs.context import Context
 from medmost.translation import gettext as _
 
 GROUPING_KEYS = ("kind", "day", "operation", "organization", "field")
@@ -175,3 +180,17 @@ async def count_entries(app: App, request: CountEntries) -> list[EntryCounts]:
         )
         for row in rows
     ]
+
+
+def needed(tx: Transaction, context: Context, policy_number: str) -> dict[str, Any]:
+    """Return `twice` for each kind that users enter in both systems, and `once` if medmost synchronizes it.
+
+    The policy number is not stored.
+    """
+    bucket = bucket_of(context.cipher.stable_index(patient_index(context.cipher, policy_number)))
+    stages = kind_stages.stages(tx)
+    return {
+        kind: "once" if stages[kind].stage.writes(bucket) else "twice"
+        for kind in DOUBLE_ENTRY_KINDS
+        if kind in context.mappings
+    }

@@ -39,7 +39,6 @@ PENDING_LABELS: Final = Choices(
     {"book": Label("Enter in EMIAS"), "move": Label("Move in EMIAS"), "cancel": Label("Cancel in EMIAS")}
 )
 
-
 REVIEWED_LABELS: Final = Choices(
     {
         "medmost": Label("medmost errors"),

@@ -191,7 +191,6 @@ MEANINGS: dict[tuple[str, str], Message] = {
     ("Sample", "emias"): _("The same record in the format of EMIAS"),
 }
 
-
 _STRUCTS = (
     KindRule,
     FieldRule,

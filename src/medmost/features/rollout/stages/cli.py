@@ -43,7 +43,6 @@ REMAINING_WORK: Final = {
 
 app = typer.Typer()
 
-
 gate_app = typer.Typer()
 
 

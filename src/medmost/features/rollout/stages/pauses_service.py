@@ -18,7 +18,6 @@ from medmost.translation import join
 MAX_REASON_LENGTH = 500
 MIN_EXTENSION_SECONDS = 60
 
-
 MAX_PAUSE_MINUTES = 30 * 1440  # minutes
 
 

@@ -16,7 +16,6 @@ from medmost.features.setup.acceptance.schemas import TEST_CLINIC_PREFIX
 SURNAME = "Испытательный"
 """The surname by which users of both systems can recognize a test record."""
 
-
 CHANGES: dict[str, Fields] = {
     "organization": {
         "full_name": "Испытательная поликлиника (переименована)",

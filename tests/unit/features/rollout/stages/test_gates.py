@@ -12,7 +12,7 @@ from medmost.config.settings import GateSettings
 from medmost.domain.errors import Fatal
 from medmost.domain.record import Observation, Side
 from medmost.domain.rollout.stages import Stage
-from medmost.features.rollout.double_entry.scope import needed
+from medmost.features.rollout.double_entry.service import needed
 from medmost.features.rollout.stages import monitor, transitions
 from medmost.store.controls import stages as kind_stages
 from medmost.store.history import events as event_log

@@ -6,7 +6,8 @@ from copy import deepcopy
 from benchmarks.measure import Row, Size, Wanted, in_turns, rates
 from benchmarks.records import policies
 from medmost.domain.merge import merge
-from medmost.domain.record import Pair, SideState
+from medmost.domain.pair import Pair
+from medmost.domain.record import SideState
 from medmost.mapping import load_mappings
 
 

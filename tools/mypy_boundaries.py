@@ -15,10 +15,12 @@ from mypy.types import Type
 
 BOUNDARY = ErrorCode("engine-boundary", "Use the engine's reasons and plans", "medmost")
 ENGINE = {"domain", "store", "sync", "upgrades"}
-PAIR_FLAGS = "hold holds owner_unclear misplaced disowned disputed superseded retraction rejection may_follow"
+PAIR_FLAGS = "hold holds superseded retraction rejection"
+OWNERSHIP_FLAGS = "owner_unclear misplaced disowned disputed may_follow"
 FLAGS = {
     "medmost.domain.record.SideState.restricted",
-    *(f"medmost.domain.record.Pair.{name}" for name in PAIR_FLAGS.split()),
+    *(f"medmost.domain.pair.Pair.{name}" for name in PAIR_FLAGS.split()),
+    *(f"medmost.domain.patients.pair_part.OwnershipPart.{name}" for name in OWNERSHIP_FLAGS.split()),
 }
 
 

@@ -6,7 +6,8 @@ from typing import Any
 from msgspec.structs import replace
 
 from medmost.domain import merge, pairing
-from medmost.domain.record import BOTH, Observation, Pair, Side
+from medmost.domain.pair import Pair
+from medmost.domain.record import BOTH, Observation, Side
 from medmost.domain.requests import current_status, history
 from medmost.store.records.reads import cursors
 from medmost.sync.inbound import ingest, poll, single_record

@@ -8,7 +8,8 @@ from typing import Any, NamedTuple
 
 from medmost.domain.kinds import Field, Kind, Owner, Style
 from medmost.domain.merge import MergeResult, merge
-from medmost.domain.record import BOTH, Pair, PendingDecision, Sent, Side
+from medmost.domain.pair import Pair, PendingDecision
+from medmost.domain.record import BOTH, Sent, Side
 from support import merge_oracle as oracle
 from support.merge_oracle import EMIAS, GOSUSLUGI, UNSET, FieldCase, FieldResult, FieldState, Spec
 

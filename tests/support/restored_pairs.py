@@ -4,7 +4,8 @@ from typing import Any
 
 from medmost.domain.kinds import Field, Kind, Owner, Style
 from medmost.domain.merge import merge
-from medmost.domain.record import BOTH, Pair, SideState
+from medmost.domain.pair import Pair
+from medmost.domain.record import BOTH, SideState
 from medmost.domain.states import Presence
 
 KIND = Kind(

@@ -8,8 +8,9 @@ from typing import Any, Final
 
 import msgspec
 
+from medmost.domain.pair import Pair, PendingDecision
 from medmost.domain.pairing import set_baseline
-from medmost.domain.record import BOTH, Fields, Pair, PendingDecision, Sent, Side, SideState
+from medmost.domain.record import BOTH, Fields, Sent, Side, SideState
 from medmost.domain.states import Presence
 
 MAX_UNDO_SECONDS: Final = 60.0

@@ -7,8 +7,9 @@ have it, such as the walk-in services of one checkup.
 from itertools import zip_longest
 from typing import Any, Final
 
+from medmost.domain.pair import Pair
 from medmost.domain.preparations import is_skin_test
-from medmost.domain.record import Fields, Pair, Side, SideState
+from medmost.domain.record import Fields, Side, SideState
 from medmost.domain.states import Presence
 
 _VISIT_DETAILS: Final = ("room", "speciality_name", "visit_form")

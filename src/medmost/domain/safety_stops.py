@@ -127,6 +127,14 @@ class FieldFlip(msgspec.Struct, frozen=True):
     to: str = ""  # the side that the value was written to; empty if it was only observed
 
 
+class SafetyStopPart(msgspec.Struct):
+    """What the safety stops have counted of one pair."""
+
+    recent_flips: dict[str, list[FieldFlip]] = {}  # the values recently propagated for each field
+    # The start of the period in which a safety stop last counted the pair, by system and sort of change.
+    counted_in: dict[str, float] = {}
+
+
 def add_flip(history: Sequence[FieldFlip], value: bytes, at: float, to: str = "") -> tuple[FieldFlip, ...]:
     """Append a value to a field's change history if it differs from the last one, dropping old entries."""
     if history and history[-1].value == value:

@@ -9,9 +9,10 @@ from collections import Counter
 from collections.abc import Callable
 from typing import Final, NamedTuple
 
-from medmost.domain.record import Doc, Fields, Findings, Reading, Side
+from medmost.domain.record import Doc, Fields, Reading, Side
 from medmost.domain.results import findings, marks
 from medmost.domain.results.findings import STATED, Statement
+from medmost.domain.results.pair_part import Findings
 from medmost.domain.summaries import CANCELLED, STATUS
 from medmost.domain.values import path_writer, paths
 from medmost.mapping import ranges

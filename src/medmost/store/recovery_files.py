@@ -13,7 +13,7 @@ from typing import Final, NamedTuple
 
 import msgspec
 
-from medmost.domain.record import ErasedCopy
+from medmost.domain.patients.pair_part import ErasedCopy
 from medmost.files.access import inherit_owner
 from medmost.files.identity import file_id
 from medmost.store import rollback, settings

@@ -77,11 +77,11 @@ def _save(work: UnitOfWork, **entry: object) -> None:
     """Reopen the reports that a rollback removed, delete the documents that may not be sent, and save."""
     rows = [work.rows[id_] for id_ in sorted(work.dirty)]
     for row in rows:
-        if failures := row.pair.failures:  # they end with their deliveries
-            row.pair.failures = {
+        if failures := row.pair.delivery.failures:  # they end with their deliveries
+            row.pair.delivery.failures = {
                 side: text for side, text in failures.items() if work.delivery(row.pair.id, Side(side))
             }
-        if row.pair.disputed:
+        if row.pair.ownership.disputed:
             lost_reports.attach(work.tx, work.context.cipher, row, work.waiting_reports)
     if withdrawn := [row.pair.id for row in rows if _loses_documents(work, row)]:
         documents.delete_unsent(work.tx, withdrawn)
@@ -93,7 +93,7 @@ def _save(work: UnitOfWork, **entry: object) -> None:
 def _loses_documents(work: UnitOfWork, row: PairRow) -> bool:
     if not work.context.declared_kind(row.pair.kind).sole_writer_sides:
         return False
-    if row.pair.awaits_clinic or row.pair.closed:
+    if row.pair.first_copy.awaits_clinic or row.pair.closed:
         return True
     if row.pair.emias.restricted and not keeps_signature(work, row.pair):
         return True

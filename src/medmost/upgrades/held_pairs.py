@@ -5,12 +5,15 @@ from typing import Final
 
 import msgspec
 
+from medmost.domain.appointments.pair_part import Decline
 from medmost.domain.appointments.table import Phase
 from medmost.domain.appointments.values import value_of
 from medmost.domain.kinds import Kind
+from medmost.domain.pair import Pair
 from medmost.domain.patients.reassignment import end_quarantine
+from medmost.domain.reads.pair_part import FieldKey
 from medmost.domain.reads.read_purposes import READ
-from medmost.domain.record import BOTH, Decline, FieldKey, Pair, Side
+from medmost.domain.record import BOTH, Side
 from medmost.domain.states import Hold, Missing, PairState, Presence
 from medmost.mapping.drift.lost_values import mapped_paths, value_at
 from medmost.store import settings
@@ -100,7 +103,7 @@ def _reopen_rejection(pair: Pair, kind: Kind) -> bool:
     if pair.is_rejected_by(Side.EMIAS):
         if portal is None or portal.phase is Phase.ATTENDED or portal == value_of(kind, pair.emias):
             return False  # the rejected write was not a request about the appointment
-        pair.declined = Decline(
+        pair.booking.declined = Decline(
             ref=copy.ref, version=copy.version, code=rejection.code, detail=rejection.detail
         )
     pair.rejection = None

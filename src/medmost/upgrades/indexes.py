@@ -47,7 +47,7 @@ def delete_stale_suspicions(tx: Transaction, context: Context, after: int) -> in
     query = "SELECT pair FROM pair_suspicion WHERE pair > ? ORDER BY pair LIMIT ?"
     ids = [id_ for (id_,) in tx.execute(query, (after, BATCH_SIZE))]
     rows = pairs.by_ids(tx, context.cipher, ids)
-    suspicions.delete(tx, [id_ for id_, row in rows.items() if row.pair.suspicion is None])
+    suspicions.delete(tx, [id_ for id_, row in rows.items() if row.pair.reads.suspicion is None])
     return _next_position(ids)
 
 

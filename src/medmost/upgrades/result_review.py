@@ -13,7 +13,8 @@ from typing import Final, NamedTuple
 import structlog
 
 from medmost.domain.errors import MedmostError, Unusable
-from medmost.domain.record import Doc, Fields, Observation, Pair, Side
+from medmost.domain.pair import Pair
+from medmost.domain.record import Doc, Fields, Observation, Side
 from medmost.domain.results.marks import RESULT
 from medmost.domain.rollout.stages import Stage
 from medmost.store.controls import result_review, stages
@@ -219,7 +220,11 @@ class ResultReview:
         if not (is_remote and has_copy_without_values(pair)):
             return False
         statement = context.marks(RESULT).statement(doc)
-        return pair.shown is None or pair.shown.notes != () or bool(statement and statement.hidden_notes)
+        return (
+            pair.result.shown is None
+            or pair.result.shown.notes != ()
+            or bool(statement and statement.hidden_notes)
+        )
 
     async def _check_copies(self, copies: list[_Copy]) -> tuple[set[int], set[int]]:
         """Return the pairs whose copies have a hidden note, and those whose copies cannot be read now."""

@@ -9,8 +9,9 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Final
 
+from medmost.domain.pair import Pair
 from medmost.domain.reads.read_purposes import READ
-from medmost.domain.record import Pair, Side
+from medmost.domain.record import Side
 from medmost.domain.results.marks import RESULT
 from medmost.domain.states import Presence
 from medmost.domain.summaries import is_cancelled, shows_cancellation

@@ -20,6 +20,7 @@ from medmost.sync.pairs.replan import (
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from support.memory.app import MASTER_KEY, ManualClock, mappings
 from support.memory.database import empty_database
+from support.pair_fields import set_field
 
 ANNA = "7756410834123459"
 BORIS = "7752410895000045"
@@ -69,7 +70,7 @@ def pair(work: UnitOfWork, kind: str, *, plan: bool = True, **sides: Any) -> Pai
     """Create a pair with the given attributes and, by default, plan it."""
     row = work.new_pair(kind)
     for name, value in sides.items():
-        setattr(row.pair, name, value)
+        set_field(row.pair, name, value)
     if plan:
         replan(work, row)
     return row

@@ -9,7 +9,8 @@ from typing import Any
 
 import pytest
 
-from medmost.domain.record import Pair, Side, SideState
+from medmost.domain.pair import Pair
+from medmost.domain.record import Side, SideState
 from medmost.features.daily_work.status.collect import status
 from medmost.store.records import conflicts, pairs
 from medmost.store.records.pairs import PairRow

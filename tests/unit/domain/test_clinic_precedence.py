@@ -6,12 +6,13 @@ from msgspec.structs import replace
 from medmost.domain.appointments.plans import merge_appointment
 from medmost.domain.kinds import Owner
 from medmost.domain.merge import merge
-from medmost.domain.record import Pair, Side, SideState
+from medmost.domain.record import Side, SideState
 from medmost.domain.retractions import plan_retractions
 from medmost.domain.rollout.wrong_copies import plan_withdrawal
 from medmost.domain.states import Hold, Presence
 from medmost.domain.visibility import Consent, visibility
 from support.memory.app import mappings
+from support.pair_fields import pair_with
 
 BEFORE_VISIT = 1_795_000_000.0
 AFTER_VISIT = 1_796_000_000.0
@@ -27,7 +28,7 @@ def edited(name, portal, clinic, **options):
         else SideState(presence=Presence.HERE, current=base | change, baseline=dict(base))
         for change in (portal, clinic)
     )
-    return Pair(id=1, kind=name, gosuslugi=g, emias=e, **options), mapping.kind
+    return pair_with(id=1, kind=name, gosuslugi=g, emias=e, **options), mapping.kind
 
 
 def outcome(pair, kind, now=BEFORE_VISIT):

@@ -3,7 +3,7 @@
 import pytest
 
 from medmost.domain.errors import Fatal, MedmostError, Refused, Transient
-from medmost.domain.record import bare_code
+from medmost.domain.pair import bare_code
 from medmost.translation import Message
 
 

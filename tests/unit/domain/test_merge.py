@@ -12,10 +12,12 @@ import pytest
 
 from medmost.domain.kinds import Field, Kind, Owner, Style
 from medmost.domain.merge import WHOLE_RECORD, MergeResult, PlannedWrite, merge, update_baselines
-from medmost.domain.record import BOTH, Pair, PendingDecision, Problem, Sent, Side, SideState, packed
+from medmost.domain.pair import Pair, PendingDecision
+from medmost.domain.record import BOTH, Problem, Sent, Side, SideState, packed
 from medmost.domain.states import Hold
 from medmost.features.records.conflicts.service import _decide_presence
 from medmost.store.records.pairs import PairRow
+from support.pair_fields import pair_with
 
 NOON = datetime(2026, 11, 23, 12, tzinfo=UTC)
 ORDER = {"booked": ("arrived", "fulfilled", "noshow", "cancelled"), "arrived": ("fulfilled", "noshow")}
@@ -346,7 +348,7 @@ TO_G = kind(Field(name="f"), source=Side.EMIAS, creates=(Side.GOSUSLUGI,))
 
 
 def presence(g: SideState, e: SideState, record_kind: Kind = PLAIN, **overrides: Any) -> str:
-    merged = merge(Pair(id=1, kind="thing", gosuslugi=g, emias=e, **overrides), record_kind)
+    merged = merge(pair_with(id=1, kind="thing", gosuslugi=g, emias=e, **overrides), record_kind)
     plans = [f"{plan.op} {side.value}" for side, plan in merged.writes.items()]
     labels = ["edit/delete"] if WHOLE_RECORD in merged.conflicts else []
     labels += [label for label, is_set in (("foreign", merged.foreign), ("over", merged.finished)) if is_set]
@@ -619,7 +621,7 @@ def test_conflict_blocks_entire_clinical_record() -> None:
     "problem", [{"holds": {Hold.DUPLICATE}}, {"rejection": "x"}], ids=["hold", "rejection"]
 )
 def test_held_or_rejected_pair_is_not_merged(problem) -> None:
-    pair = Pair(
+    pair = pair_with(
         id=1,
         kind="thing",
         gosuslugi=live({"f": "b"}, BASE),
@@ -630,7 +632,9 @@ def test_held_or_rejected_pair_is_not_merged(problem) -> None:
 
 
 def test_disputed_pair_propagates_only_a_deletion_at_emias() -> None:
-    pair = Pair(id=1, kind="thing", gosuslugi=live(BASE, BASE), emias=live({"f": "b"}, BASE), disputed=True)
+    pair = pair_with(
+        id=1, kind="thing", gosuslugi=live(BASE, BASE), emias=live({"f": "b"}, BASE), disputed=True
+    )
     assert merge(pair, PLAIN) == MergeResult()
     pair.emias = deleted()
     assert {side: write.op for side, write in merge(pair, PLAIN).writes.items()} == {Side.GOSUSLUGI: "delete"}
@@ -681,6 +685,6 @@ def test_authoritative_side_receives_no_history_rows() -> None:
 def test_another_doctor_causes_a_write_without_a_changed_field(changed_at: float, written: dict) -> None:
     fields = {"key": "k"}
     sides = {"emias": live(fields, fields), "gosuslugi": live(fields, fields)}
-    pair = Pair(id=1, kind="thing", doctor_changed_at=changed_at, **sides)
+    pair = pair_with(id=1, kind="thing", doctor_changed_at=changed_at, **sides)
     merged = merge(pair, kind(Field(name="key"), sole_writer_sides=(Side.GOSUSLUGI,)))
     assert {side: plan.fields for side, plan in merged.writes.items()} == written

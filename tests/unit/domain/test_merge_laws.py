@@ -10,7 +10,8 @@ from hypothesis import strategies as st
 
 from medmost.domain.kinds import Field, Kind, Owner, Style
 from medmost.domain.merge import MergeResult, merge, update_baselines
-from medmost.domain.record import BOTH, Pair, Side, SideState
+from medmost.domain.pair import Pair
+from medmost.domain.record import BOTH, Side, SideState
 
 pytestmark = pytest.mark.slow
 

@@ -10,11 +10,13 @@ import pytest
 
 from medmost.domain.kinds import Kind
 from medmost.domain.merge import WHOLE_RECORD, MergeResult, merge
-from medmost.domain.record import Pair, PendingDecision, Problem, Sent, Side, SideState
+from medmost.domain.pair import Pair, PendingDecision
+from medmost.domain.record import Problem, Sent, Side, SideState
 from medmost.domain.states import Hold
 from support import merge_cases as cases
 from support import merge_oracle as oracle
 from support.merge_oracle import EMIAS, GOSUSLUGI, UNSET, Spec
+from support.pair_fields import pair_with
 
 pytestmark = pytest.mark.slow
 
@@ -241,7 +243,7 @@ def test_blocked_pairs_are_not_merged() -> None:
     for g, e in itertools.product(("never", "here", "gone"), repeat=2):
         for blocker in ("hold", "rejection", "gosuslugi", "emias", "unread gosuslugi", "unread emias"):
             blocked = {"hold": {"holds": {Hold.DUPLICATE}}, "rejection": {"rejection": "why"}}
-            pair = Pair(id=1, kind="thing", **blocked.get(blocker, {}))
+            pair = pair_with(id=1, kind="thing", **blocked.get(blocker, {}))
             for side, presence in ((Side.GOSUSLUGI, g), (Side.EMIAS, e)):
                 state = pair.side(side)
                 state.presence = presence

@@ -11,20 +11,9 @@ from hypothesis import strategies as st
 from medmost.domain import decisions, pairing
 from medmost.domain.kinds import Field, Kind, Owner, Style
 from medmost.domain.merge import merge
-from medmost.domain.record import (
-    BOTH,
-    Edit,
-    Observation,
-    Pair,
-    PendingDecision,
-    Problem,
-    Reading,
-    Rejection,
-    Sent,
-    Side,
-    SideState,
-    packed,
-)
+from medmost.domain.pair import Pair, PendingDecision, Rejection
+from medmost.domain.record import BOTH, Edit, Observation, Problem, Reading, Sent, Side, SideState, packed
+from support.pair_fields import pair_with
 
 
 def kind(owner: Owner = Owner.PERSON, **overrides: Any) -> Kind:
@@ -646,4 +635,4 @@ def test_successful_update_clears_the_mark_for_recreation() -> None:
 @pytest.mark.parametrize(("counterpart", "single"), [("never", True), ("here", False), ("gone", False)])
 def test_pair_is_single_until_its_counterpart_is_known(counterpart, single):
     sides = {"gosuslugi": SideState(presence="here"), "emias": SideState(presence=counterpart)}
-    assert pairing.is_single(Pair(id=1, kind="thing", **sides)) is single
+    assert pairing.is_single(pair_with(id=1, kind="thing", **sides)) is single

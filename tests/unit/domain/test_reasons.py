@@ -2,6 +2,7 @@
 
 import pytest
 
+from medmost.domain.pair import Rejection
 from medmost.domain.reasons import (
     RULES,
     UNDER_REVIEW,
@@ -15,17 +16,18 @@ from medmost.domain.reasons import (
     standing_cause,
     untracked_reason,
 )
-from medmost.domain.record import Observation, Pair, Reading, Rejection, Side, SideState
+from medmost.domain.record import Observation, Reading, Side, SideState
 from medmost.domain.states import Hold, Presence
 from medmost.domain.summaries import apply_summary, summarize
 from medmost.domain.visibility import shows_wrong_copy
 from support.memory.app import mappings
+from support.pair_fields import pair_with
 
 REJECTION = Rejection("emias", "MM-TWIN")
 
 
 def pair(**flags):
-    return Pair(id=1, kind="result", **flags)
+    return pair_with(id=1, kind="result", **flags)
 
 
 @pytest.mark.parametrize(

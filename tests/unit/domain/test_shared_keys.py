@@ -9,7 +9,8 @@ from medmost.domain.duplicates import (
     details_of,
     have_same_details,
 )
-from medmost.domain.record import Pair, Side, SideState
+from medmost.domain.pair import Pair
+from medmost.domain.record import Side, SideState
 from medmost.domain.states import Presence
 
 DOSE = {"vaccine": "Совигрипп", "series": "A1", "dose": 1, "date": "2026-10-05"}

@@ -8,18 +8,9 @@ from msgspec.structs import replace
 from medmost.domain import decisions, pairing
 from medmost.domain.kinds import Field, Kind, Owner, Style
 from medmost.domain.merge import merge
-from medmost.domain.record import (
-    Observation,
-    Pair,
-    PendingDecision,
-    Problem,
-    Reading,
-    Rejection,
-    Sent,
-    Side,
-    SideState,
-    packed,
-)
+from medmost.domain.pair import Pair, PendingDecision, Rejection
+from medmost.domain.record import Observation, Problem, Reading, Sent, Side, SideState, packed
+from support.pair_fields import pair_with
 
 
 def kind(**overrides: Any) -> Kind:
@@ -53,7 +44,7 @@ def side(value: Any, **overrides: Any) -> SideState:
 
 def make_pair(emias_state: SideState, sent: Sent | None, g: Any = "b", **overrides: Any) -> Pair:
     emias_state.sent = sent
-    return Pair(id=1, kind="thing", gosuslugi=side(g), emias=emias_state, **overrides)
+    return pair_with(id=1, kind="thing", gosuslugi=side(g), emias=emias_state, **overrides)
 
 
 DELETED = {"presence": "gone", "current": None, "version": 2}

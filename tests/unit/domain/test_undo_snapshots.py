@@ -5,8 +5,10 @@ import copy
 import pytest
 
 from medmost.domain import decisions
+from medmost.domain.pair import Pair, PendingDecision
 from medmost.domain.pairing import mark_decision_delivered
-from medmost.domain.record import Pair, PendingDecision, Side, SideState
+from medmost.domain.record import Side, SideState
+from support.pair_fields import pair_with
 
 
 def pair(**overrides: object) -> Pair:
@@ -14,7 +16,7 @@ def pair(**overrides: object) -> Pair:
         "gosuslugi": SideState(presence="here", current={"f": "b"}, baseline={"f": "a", "other": 1}),
         "emias": SideState(presence="here", current={"f": "c"}, baseline={"other": 1}),
     }
-    return Pair(id=1, kind="thing", **{**sides, **overrides})
+    return pair_with(id=1, kind="thing", **{**sides, **overrides})
 
 
 @pytest.mark.parametrize(

@@ -6,8 +6,9 @@ from msgspec.structs import replace
 from medmost.domain import decisions, pairing
 from medmost.domain.appointments.answers import CANCELLED_BY_CLINIC
 from medmost.domain.merge import PlannedWrite, merge
+from medmost.domain.reads.pair_part import Suspicion
 from medmost.domain.reasons import Reason
-from medmost.domain.record import BOTH, Observation, Pair, Problem, Reading, Side, SideState, Suspicion
+from medmost.domain.record import BOTH, Observation, Problem, Reading, Side, SideState
 from medmost.domain.results.canceled_results import as_shown
 from medmost.domain.retractions import plan_cancellation_first, plan_for_display, plan_retractions
 from medmost.domain.states import Hold, Loss, Presence
@@ -24,6 +25,7 @@ from medmost.domain.visibility import (
 )
 from support.corrections import CANCELED_COPY
 from support.memory.app import mappings
+from support.pair_fields import pair_with
 
 RESULT, VISIT = (mappings()[name].kind for name in ("result", "visit"))
 FIELDS = {
@@ -38,7 +40,7 @@ REQUEST = replace(VISIT, releases_key={})  # a two-way record that is not an app
 
 def delivered(kind, *, emias=(), gosuslugi=(), stored=True, **flags):
     """Return a pair that was in sync before these changes. If it is not `stored`, it has only summaries."""
-    pair = Pair(id=1, kind=kind.name, **flags)
+    pair = pair_with(id=1, kind=kind.name, **flags)
     fields = FIELDS[kind.name]
     for side, changes in zip(BOTH, (gosuslugi, emias), strict=True):
         state = SideState(

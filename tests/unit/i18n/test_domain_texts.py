@@ -7,7 +7,8 @@ import pytest
 
 from medmost.domain.errors import Fatal, MedmostError, Refused, Stale, Transient, Unusable
 from medmost.domain.kinds import Field, Kind, Owner, Style
-from medmost.domain.record import Observation, Pair, Side
+from medmost.domain.pair import Pair
+from medmost.domain.record import Observation, Side
 from medmost.domain.traffic.rate_limits import Breaker
 from medmost.domain.values import normalize
 from medmost.i18n import safety_stops

@@ -15,14 +15,15 @@ FEATURE = """\
 from medmost.domain.kinds import Kind
 from medmost.domain.merge import merge
 from medmost.domain.reasons import reasons_of
-from medmost.domain.record import Pair, Reading
+from medmost.domain.pair import Pair
+from medmost.domain.record import Reading
 
 
 def describe(pair: Pair, kind: Kind, reading: Reading) -> object:
     allowed = reasons_of(pair), reading.restricted
     held = pair.hold
     restricted = pair.emias.restricted
-    pair.disputed = False
+    pair.ownership.disputed = False
     return allowed, held, restricted, merge(pair, kind)
 """
 
@@ -33,7 +34,7 @@ def test_feature_may_not_use_flags_or_call_merge(tmp_path):
     command = [sys.executable, "-m", "mypy", "--cache-dir", tmp_path / "cache", tmp_path / "feature.py"]
     result = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)
     lines = [line for line in result.stdout.splitlines() if ": error:" in line]
-    assert [int(line.split(":")[1]) for line in lines] == [9, 10, 11, 12], result.stdout
+    assert [int(line.split(":")[1]) for line in lines] == [10, 11, 12, 13], result.stdout
     assert all("[engine-boundary]" in line for line in lines)
 
 

@@ -11,8 +11,9 @@ from medmost.domain.appointments.values import assess, is_upcoming_booking, last
 from medmost.domain.horizon import starts_at
 from medmost.domain.kinds import Kind
 from medmost.domain.merge import PlannedWrite
+from medmost.domain.pair import Pair
 from medmost.domain.reasons import FORBIDDING, Reason
-from medmost.domain.record import Fields, Pair, Side
+from medmost.domain.record import Fields, Side
 from medmost.domain.states import Presence
 from medmost.domain.summaries import UNKNOWN_START, summary_of
 from medmost.translation import Message
@@ -28,7 +29,7 @@ def may_explain(pair: Pair, kind: Kind, reasons: frozenset[Reason]) -> bool:
 
 def needs_notice(pair: Pair, kind: Kind, reasons: frozenset[Reason], now: float) -> bool:
     """Return whether the values of a booking must be read before it is deleted."""
-    is_unread = pair.notice is None and pair.emias.presence == Presence.HERE
+    is_unread = pair.booking.notice is None and pair.emias.presence == Presence.HERE
     return is_unread and may_explain(pair, kind, reasons) and is_upcoming_booking(kind, pair.gosuslugi, now)
 
 
@@ -75,7 +76,7 @@ def _reason_for(pair: Pair, kind: Kind, start: float | None, reasons: frozenset[
 
 def plan_notice(pair: Pair, kind: Kind, reasons: frozenset[Reason], now: float) -> dict[Side, PlannedWrite]:
     """Return the create of the notice for a booking that has been deleted."""
-    notice = pair.notice
+    notice = pair.booking.notice
     if not notice or pair.gosuslugi.presence != Presence.NEVER or not may_explain(pair, kind, reasons):
         return {}
     is_upcoming = (starts_at(kind, notice) or 0) > now
@@ -88,10 +89,10 @@ def update_notice(
     """Follow the two steps of a replacement, and erase the values when no step needs them."""
     copy = pair.gosuslugi
     portal = value_of(kind, copy)
-    if pair.notice is not None and copy.presence == Presence.NEVER:
-        pair.has_notice = True
+    if pair.booking.notice is not None and copy.presence == Presence.NEVER:
+        pair.booking.has_notice = True
     elif portal is not None and portal.stands:
-        pair.has_notice = False
+        pair.booking.has_notice = False
     is_replacing = retracts and planned is not None and planned.op != "put"
     if copy.sent is None and not (is_replacing or is_due):
-        pair.notice = None
+        pair.booking.notice = None

@@ -32,8 +32,9 @@ from medmost.domain.merge import (
     merge_fields,
     replace_copy,
 )
+from medmost.domain.pair import Pair
 from medmost.domain.reasons import HOLDS, Reason
-from medmost.domain.record import BOTH, Fields, Pair, Side
+from medmost.domain.record import BOTH, Fields, Side
 from medmost.domain.states import Hold, Presence
 from medmost.domain.summaries import filled_details, summary_of
 from medmost.translation import Message
@@ -243,7 +244,10 @@ def _is_doubtful_cancellation(pair: Pair, kind: Kind, situation: Situation) -> b
     )
     is_first_comparison = last_agreed(kind, pair.emias) == last_agreed(kind, pair.gosuslugi) == NONE
     return (
-        is_canceled and is_first_comparison and situation.clinic.phase is Phase.BOOKED and not pair.is_settled
+        is_canceled
+        and is_first_comparison
+        and situation.clinic.phase is Phase.BOOKED
+        and not pair.booking.is_settled
     )
 
 
@@ -328,7 +332,7 @@ def _plan_clinic_record(
     The ordinary rules apply to the deletion of a past visit, and if it is unknown what the portal had.
     """
     if Side.GOSUSLUGI in result.writes:
-        result.writes[Side.GOSUSLUGI].note = pair.note
+        result.writes[Side.GOSUSLUGI].note = pair.booking.note
     if situation.portal == NONE or Hold.REASSIGNED in pair.holds or kind.source is Side.EMIAS:
         return
     agreed = last_agreed(kind, pair.emias)

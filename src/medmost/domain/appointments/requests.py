@@ -1,7 +1,7 @@
 """Record that the portal has nothing left to ask for (rule: finished-requests-stay-finished).
 
 A canceled copy beside a booked visit looks the same after a new cancellation and after staff have reopened
-the visit. `Pair.is_settled` tells them apart.
+the visit. `Pair.booking.is_settled` tells them apart.
 """
 
 from typing import Final
@@ -11,22 +11,23 @@ from msgspec.structs import replace
 from medmost.domain.appointments.table import ENDED, Phase
 from medmost.domain.appointments.values import shows_reason, value_of
 from medmost.domain.kinds import Kind
-from medmost.domain.record import Pair, SideState
+from medmost.domain.pair import Pair
+from medmost.domain.record import SideState
 from medmost.domain.states import Presence
 
 _FINISHED: Final = (Phase.ENDED, Phase.ATTENDED)
 
 
 def settle(pair: Pair, kind: Kind) -> None:
-    """Update `Pair.is_settled` from the current values, so that a repeated read changes nothing."""
+    """Update `Pair.booking.is_settled` from the current values, so that a repeated read changes nothing."""
     portal = _phase_of(kind, pair.gosuslugi)
     if portal in (Phase.NONE, Phase.BOOKED):
-        pair.is_settled = False
+        pair.booking.is_settled = False
         _forget_ending(pair, kind)
-    elif portal in _FINISHED and not pair.is_settled:
+    elif portal in _FINISHED and not pair.booking.is_settled:
         # A missing record may only be unreadable, so a request waits for its return.
         is_over_at_clinic = pair.emias.presence == Presence.HERE and _phase_of(kind, pair.emias) in _FINISHED
-        pair.is_settled = is_over_at_clinic or shows_reason(kind, pair.gosuslugi)
+        pair.booking.is_settled = is_over_at_clinic or shows_reason(kind, pair.gosuslugi)
 
 
 def _forget_ending(pair: Pair, kind: Kind) -> None:
@@ -42,7 +43,7 @@ def _forget_ending(pair: Pair, kind: Kind) -> None:
 
 
 def is_reopened(pair: Pair, kind: Kind) -> bool:
-    return pair.is_settled and _phase_of(kind, pair.emias) is Phase.BOOKED
+    return pair.booking.is_settled and _phase_of(kind, pair.emias) is Phase.BOOKED
 
 
 def _phase_of(kind: Kind, state: SideState) -> Phase | None:
@@ -63,7 +64,7 @@ def settle_stored(pair: Pair, kind: Kind) -> None:
     is_booking_agreed = kind.status_field in baseline and kind.has_initial_status(baseline)
     summaries = filter(None, (pair.gosuslugi.summary, None if is_booking_agreed else pair.emias.summary))
     if any(summary.was_cancelled for summary in summaries) and value_of(kind, pair.gosuslugi) == ENDED:
-        pair.is_settled = True
+        pair.booking.is_settled = True
     for state in (pair.gosuslugi, pair.emias):
         if state.summary is not None and state.summary.was_cancelled:  # nothing updates it any longer
             state.summary = replace(state.summary, was_cancelled=False)

@@ -18,7 +18,8 @@ from medmost.domain.appointments.table import (
 )
 from medmost.domain.horizon import starts_at
 from medmost.domain.kinds import Kind
-from medmost.domain.record import Fields, Pair, Sent, Side, SideState
+from medmost.domain.pair import Pair
+from medmost.domain.record import Fields, Sent, Side, SideState
 from medmost.domain.states import Presence
 from medmost.domain.summaries import digest_of, is_unconfirmed, summary_of
 
@@ -166,9 +167,13 @@ def _agreed(pair: Pair, kind: Kind, flow: Flow, clinic: Appointment, portal: App
     at_clinic = last_agreed(kind, pair.emias)
     at_portal = last_agreed(kind, pair.gosuslugi)
     copy = pair.gosuslugi.current
-    if portal == at_portal or shows_reason(kind, pair.gosuslugi) or (pair.has_notice and portal == ENDED):
+    if (
+        portal == at_portal
+        or shows_reason(kind, pair.gosuslugi)
+        or (pair.booking.has_notice and portal == ENDED)
+    ):
         return portal
-    if pair.is_settled and clinic.phase is Phase.BOOKED:
+    if pair.booking.is_settled and clinic.phase is Phase.BOOKED:
         return portal
     if at_clinic == NONE and clinic != NONE:
         # On the first comparison, the portal can be ahead of a booking, but only in the same slot.

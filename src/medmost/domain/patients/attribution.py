@@ -9,7 +9,8 @@ from typing import Final
 import msgspec
 
 from medmost.domain.patients.identity import Person, compare_with_consenter
-from medmost.domain.record import Filing, Side
+from medmost.domain.patients.pair_part import Filing
+from medmost.domain.record import Side
 
 UNKNOWN_START: Final = 0
 """The start of a period that has no known lower bound."""

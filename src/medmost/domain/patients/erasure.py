@@ -7,10 +7,13 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from medmost.domain.appointments.pair_part import BookingPart
 from medmost.domain.appointments.values import last_agreed
 from medmost.domain.kinds import Kind
+from medmost.domain.pair import Pair
+from medmost.domain.patients.pair_part import ErasedCopy, OwnershipPart
 from medmost.domain.reasons import WRONG_COPY, Reason, reasons_of
-from medmost.domain.record import BOTH, ErasedCopy, Pair, Side, SideState
+from medmost.domain.record import BOTH, Side, SideState
 from medmost.domain.retractions import plan_retractions, was_synchronized
 from medmost.domain.states import Hold, Presence
 from medmost.domain.summaries import summary_of
@@ -35,7 +38,7 @@ def has_wrong_copy(pair: Pair, kind: Kind, state: str, behind: str, now: float) 
     """Return whether Gosuslugi displays a copy that must be withdrawn if no new data may be sent."""
     if not (kind.personal and is_on_display(pair)):
         return False
-    is_wrong = shows_wrong_copy(pair, state, behind) or (pair.disputed and was_synchronized(pair))
+    is_wrong = shows_wrong_copy(pair, state, behind) or (pair.ownership.disputed and was_synchronized(pair))
     return is_wrong or _needs_retraction(pair, kind, now)
 
 
@@ -59,10 +62,9 @@ def visit_without_values(pair: Pair, kind: Kind) -> Pair:
     kept = Pair(
         id=pair.id,
         kind=pair.kind,
-        holds=pair.holds | {Hold.IDENTITY} if pair.owner_unclear else set(pair.holds),
+        holds=pair.holds | {Hold.IDENTITY} if pair.ownership.owner_unclear else set(pair.holds),
         retraction=pair.retraction,
-        has_notice=pair.has_notice,
-        is_settled=pair.is_settled,
+        booking=BookingPart(has_notice=pair.booking.has_notice, is_settled=pair.booking.is_settled),
     )
     for side in BOTH:
         state = pair.side(side)
@@ -97,5 +99,5 @@ def removal_of(id_: int, kind: Kind, copy: ErasedCopy) -> Pair:
         emias=SideState(presence=Presence.GONE),
         holds={Hold.REASSIGNED},
         retraction="failed" if kind.channel == "remd" or copy.needs_operator else None,
-        erased_copy=copy,
+        ownership=OwnershipPart(erased_copy=copy),
     )

@@ -4,8 +4,9 @@ As in `pairing`, the functions operate on one `Pair` and perform no I/O.
 """
 
 from medmost.domain.kinds import Kind
+from medmost.domain.pair import Pair
 from medmost.domain.pairing import recreate_side
-from medmost.domain.record import Fields, Pair, Side, SideState
+from medmost.domain.record import Fields, Side, SideState
 from medmost.domain.states import Hold, Presence
 
 
@@ -28,8 +29,8 @@ def detach_record(pair: Pair, side: Side, *, copied: bool) -> None:
     pair.holds = {Hold.REASSIGNED}
     pair.rejection = None
     pair.review_fields = []
-    pair.failures = {}
-    pair.owner_unclear = False
+    pair.delivery.failures = {}
+    pair.ownership.owner_unclear = False
 
 
 def recreate_copy(pair: Pair, side: Side) -> None:

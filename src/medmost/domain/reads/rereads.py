@@ -12,7 +12,9 @@ import msgspec
 
 from medmost.domain.horizon import DAY_SECONDS, starts_at
 from medmost.domain.kinds import Kind
-from medmost.domain.record import Pair, Reading, Suspicion
+from medmost.domain.pair import Pair
+from medmost.domain.reads.pair_part import Suspicion
+from medmost.domain.record import Reading
 
 MISSING: Final = b""
 """The digest of a read that did not find the record."""

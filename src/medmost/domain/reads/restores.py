@@ -5,8 +5,9 @@ time distinguishes such a version from the one that medmost has stored.
 """
 
 from medmost.domain.kinds import Kind, Owner, Style
+from medmost.domain.pair import Pair
 from medmost.domain.pairing import record_late_values, set_baseline
-from medmost.domain.record import Fields, Observation, Pair, Reading, Side, SideState
+from medmost.domain.record import Fields, Observation, Reading, Side, SideState
 
 
 def compare_times(stored_ms: int | None, observed_ms: int | None) -> int:
@@ -44,8 +45,8 @@ def was_entered_since(pair: Pair, since_ms: int) -> bool:
 
     A booking reaches the clinic after it is filed, so the time of medmost's write counts too.
     """
-    is_filed_later = pair.filing is not None and pair.filing.latest >= since_ms
-    is_booking = pair.filing is not None and pair.filing.side is Side.GOSUSLUGI
+    is_filed_later = pair.ownership.filing is not None and pair.ownership.filing.latest >= since_ms
+    is_booking = pair.ownership.filing is not None and pair.ownership.filing.side is Side.GOSUSLUGI
     return is_filed_later or (is_booking and pair.emias.sent_at * 1000 >= since_ms)
 
 

@@ -30,7 +30,7 @@ class Histories(NamedTuple):
     """The two histories of a request, and what medmost knows about them.
 
     Attributes:
-        channels: `Pair.row_channels`, which has every row that medmost has tried to send.
+        channels: `Pair.request.row_channels`, which has every row that medmost has tried to send.
         saved_at: The modification time of the clinic's record.
         before_restore: The clinic's history before its system was restored from a backup, if it was.
     """

@@ -3,7 +3,8 @@
 from hashlib import sha256
 from typing import Final, NamedTuple
 
-from medmost.domain.record import Fields, Pair, SideState
+from medmost.domain.pair import Pair
+from medmost.domain.record import Fields, SideState
 from medmost.domain.requests.current_status import CANCELED
 from medmost.domain.requests.history import Row
 from medmost.domain.states import Presence

@@ -7,7 +7,8 @@ from collections.abc import Iterable
 from typing import Final
 
 from medmost.domain.kinds import Kind
-from medmost.domain.record import Fields, Pair, Side
+from medmost.domain.pair import Pair
+from medmost.domain.record import Fields, Side
 from medmost.domain.results.marks import CONCLUSION, RESULT, ROWS
 
 CLEARED: Final = (CONCLUSION, ROWS, "document_url")

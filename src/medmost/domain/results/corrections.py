@@ -9,7 +9,8 @@ from typing import Any, Final
 from msgspec.structs import replace
 
 from medmost.domain.kinds import Field, Kind
-from medmost.domain.record import Change, Correction, Fields, Pair, Shown, Side
+from medmost.domain.pair import Pair
+from medmost.domain.record import Fields, Side
 from medmost.domain.results.findings import Statement, cells_of, changed_defects, compare, digest
 from medmost.domain.results.marks import (
     CONCLUSION,
@@ -20,6 +21,7 @@ from medmost.domain.results.marks import (
     without_correction,
     written_correction,
 )
+from medmost.domain.results.pair_part import Change, Correction, Shown
 from medmost.domain.states import Presence
 from medmost.domain.summaries import is_content
 
@@ -45,14 +47,14 @@ def correction_for(
     pair: Pair, fields: Fields, statement: Statement | None, at: datetime
 ) -> Correction | None:
     """Return the mark for a new reading. `at` is the time of the change, if there is one."""
-    shown = pair.shown
+    shown = pair.result.shown
     if shown is None or not shown.is_known:
-        correction = pair.correction
+        correction = pair.result.correction
     elif statement is None or fields.get("status") != FINAL or not (change := _change(shown, statement)):
         correction = shown.correction
     else:
         findings = digest(statement.findings)
-        pending = pair.correction if pair.correction != shown.correction else None
+        pending = pair.result.correction if pair.result.correction != shown.correction else None
         is_marked = pending is not None and pending.findings in (None, findings)
         line = pending.line if pending and is_marked else correction_line(change.value, at)
         correction = Correction(line, 0, findings)

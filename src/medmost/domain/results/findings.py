@@ -14,7 +14,7 @@ from typing import Any, Final, NamedTuple
 
 import msgspec
 
-from medmost.domain.record import Change, Fields, Findings, SharedNotes
+from medmost.domain.record import Fields
 from medmost.domain.results.marks import (
     NOTE_NOT_SHOWN,
     ROWS,
@@ -23,6 +23,7 @@ from medmost.domain.results.marks import (
     mentions,
     specimen_notes_in,
 )
+from medmost.domain.results.pair_part import Change, Findings, SharedNotes
 from medmost.domain.values.normalize import amount
 
 STATED: Final = "stated"

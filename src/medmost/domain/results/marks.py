@@ -9,7 +9,8 @@ from collections.abc import Collection, Iterable
 from datetime import datetime
 from typing import Final
 
-from medmost.domain.record import Correction, Fields
+from medmost.domain.record import Fields
+from medmost.domain.results.pair_part import Correction
 from medmost.domain.values.moscow_time import MOSCOW
 
 RESULT: Final = "result"

@@ -7,8 +7,9 @@ from collections.abc import Callable
 
 from medmost.domain.kinds import Kind
 from medmost.domain.merge import PlannedWrite, changed
+from medmost.domain.pair import Pair
 from medmost.domain.reasons import WRONG_COPY, Reason
-from medmost.domain.record import Pair, Side, SideState
+from medmost.domain.record import Side, SideState
 from medmost.domain.results.corrections import FINAL
 from medmost.domain.retractions import plan_for_display
 from medmost.domain.rollout.stages import Stage, trial_of

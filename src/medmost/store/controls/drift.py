@@ -7,7 +7,7 @@ from collections.abc import Iterable
 
 import msgspec
 
-from medmost.domain.record import FieldKey
+from medmost.domain.reads.pair_part import FieldKey
 from medmost.operations.results import UnknownCode
 from medmost.store.rows import put, select_rows
 from medmost.store.transaction import Transaction

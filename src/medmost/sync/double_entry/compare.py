@@ -40,7 +40,7 @@ def record_entry(
     first entry that opens a new comparison.
     """
     trial = _active_trial(work, row)
-    held = row.pair.hold not in (None, Hold.REASSIGNED) or row.pair.disputed
+    held = row.pair.hold not in (None, Hold.REASSIGNED) or row.pair.ownership.disputed
     if trial is None or held or _predates(observation, trial.began_at):
         return
     names = _entered_fields(work, row, observation, before)

@@ -5,7 +5,9 @@ An empty OID means that the records of all clinics count, as they do for records
 
 from collections.abc import Iterable
 
-from medmost.domain.record import FieldKey, Pair, Side
+from medmost.domain.pair import Pair
+from medmost.domain.reads.pair_part import FieldKey
+from medmost.domain.record import Side
 from medmost.store.records.indexes import clinics as record_clinics
 from medmost.store.records.indexes.clinics import CLINIC_FIELD
 from medmost.sync.pairs.context import Context, MappedObservation

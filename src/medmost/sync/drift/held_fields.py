@@ -10,8 +10,10 @@ from collections.abc import Collection, Sequence
 import msgspec
 
 from medmost.domain.merge import PlannedWrite
+from medmost.domain.pair import Pair
+from medmost.domain.reads.pair_part import FieldKey
 from medmost.domain.reasons import Reason
-from medmost.domain.record import FieldKey, Fields, Pair, Sent, Side
+from medmost.domain.record import Fields, Sent, Side
 from medmost.domain.states import Missing, PairState
 from medmost.domain.summaries import can_mislead
 from medmost.mapping.drift.classify import SchemaChange, What
@@ -161,7 +163,7 @@ def apply_field_holds(context: Context, mapped: MappedObservation, row: PairRow)
     for name in sorted(held):
         value = reading.fields.get(name)
         is_restored = adjusted.fields.get(name) != value
-        is_changed = stored.get(name) != value or name in row.pair.unread_fields
+        is_changed = stored.get(name) != value or name in row.pair.drift.unread_fields
         if is_restored or (is_changed and name in held_here):
             unread.append(name)
     return tuple(name for name in unread if kind.personal and can_mislead(kind, name))
@@ -177,7 +179,7 @@ def omitted_values(work: UnitOfWork, row: PairRow, side: Side) -> Fields:
     state = row.pair.side(side)
     watch = work.context.schema_watch
     held = watch.held.get(side_kind, frozenset())
-    names = row.pair.retained_fields(side) - held
+    names = row.pair.drift.retained_fields(side) - held
     if held:
         names |= {
             finding.field

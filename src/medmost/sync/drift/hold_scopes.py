@@ -6,7 +6,7 @@ Missing and invalid values are retained at every clinic, so a scope that is too 
 from collections.abc import Collection
 from typing import Final
 
-from medmost.domain.record import FieldKey
+from medmost.domain.reads.pair_part import FieldKey
 from medmost.domain.states import PairState
 from medmost.mapping.drift.classify import MIN_RUN
 from medmost.store.controls import drift, hold_scopes

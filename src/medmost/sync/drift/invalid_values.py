@@ -2,7 +2,8 @@
 
 import re
 
-from medmost.domain.record import FieldKey, Problem
+from medmost.domain.reads.pair_part import FieldKey
+from medmost.domain.record import Problem
 from medmost.mapping.drift.classify import (
     LEARNED,
     MIN_RUN,

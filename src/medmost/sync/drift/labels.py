@@ -6,7 +6,9 @@ label, so only a rename or the loss of unrestricted labels shows that the field 
 
 from collections.abc import Iterable
 
-from medmost.domain.record import FieldKey, Pair, Side
+from medmost.domain.pair import Pair
+from medmost.domain.reads.pair_part import FieldKey
+from medmost.domain.record import Side
 from medmost.domain.wait_reasons import WaitReason
 from medmost.mapping.drift.classify import MIN_RUN
 from medmost.mapping.restrictions import label_fields, withholds

@@ -8,7 +8,8 @@ from collections import Counter
 from typing import Final
 
 from medmost.domain.patients.identity import ATTRIBUTES
-from medmost.domain.record import FieldKey, Retained, Side
+from medmost.domain.reads.pair_part import FieldKey, Retained
+from medmost.domain.record import Side
 from medmost.domain.results.marks import RESULT, TITLE
 from medmost.domain.states import ABSENT, Missing
 from medmost.mapping.drift.classify import EXPECTED, LEARNED, MIN_RUN, source_paths
@@ -105,7 +106,7 @@ def _check_field(
         warn_of_cleared_field(work, key, loss.at)
     for item in items:
         pair = item.row.pair
-        notes = pair.retained
+        notes = pair.drift.retained
         clinic = clinic_of_pair(work.context, key, pair)
         if item.edit:
             is_explained = clinic in in_sample or (item.is_older and not is_unusual)
@@ -113,9 +114,9 @@ def _check_field(
             is_explained = clinic in in_page or (item.loss.emptied and not is_unusual)
         if item.loss.is_moved or not is_explained:
             suspect(work, key, item, is_strict=is_strict)
-        elif key.field in pair.retained_fields(key.side):
+        elif key.field in pair.drift.retained_fields(key.side):
             accept_loss(work, key, item.row, is_unedited=item.is_unedited)
-        if pair.retained != notes:
+        if pair.drift.retained != notes:
             replan(work, item.row)
 
 
@@ -196,7 +197,7 @@ def track_held(work: UnitOfWork, key: FieldKey, items: list[LostValue]) -> None:
         count = counts[clinic] if scope.held_clinics else len(tracked)
         is_witness = scope.is_witness(clinic) and count < MAX_TRACKED_RECORDS
         is_needed = is_witness or (item.edit and _may_release(key, item))
-        is_retained = key.field in item.row.pair.retained_fields(key.side)
+        is_retained = key.field in item.row.pair.drift.retained_fields(key.side)
         if is_needed and not is_retained and item.row.pair.id not in tracked:
             tracked.add(item.row.pair.id)
             counts[clinic] += 1
@@ -210,7 +211,7 @@ def suspect(work: UnitOfWork, key: FieldKey, item: LostValue, *, is_strict: bool
     Unsaved records prove nothing about that, so they are not sampled if every record has had the field.
     """
     pair = item.row.pair
-    notes = [note.status for note in pair.retained if (note.side, note.field) == (key.side, key.field)]
+    notes = [note.status for note in pair.drift.retained if (note.side, note.field) == (key.side, key.field)]
     if notes and (notes[0] is Missing.MOVED) == item.loss.is_moved:
         return
     schema = load_profile(work, key[:2]).schema
@@ -238,7 +239,7 @@ def accept_loss(work: UnitOfWork, key: FieldKey, row: PairRow, *, is_unedited: b
     """Accept that a value was cleared, and read its record again. The caller replans the pair."""
     pair = row.pair
     state = pair.side(key.side)
-    was_retained = key.field in pair.retained_fields(key.side)
+    was_retained = key.field in pair.drift.retained_fields(key.side)
     release(work, pair, key.side, key.field)
     if (doc := state.doc) is None or state.current is None or state.ref is None:
         return
@@ -256,6 +257,6 @@ def accept_loss(work: UnitOfWork, key: FieldKey, row: PairRow, *, is_unedited: b
     if was_held or key.field in state.dropped_fields:  # nothing shows that a user cleared it
         state.omitted_fields = (*state.omitted_fields, key.field)
     elif was_retained:
-        pair.retained += (Retained(key.side, key.field, Missing.CLEARED),)
+        pair.drift.retained += (Retained(key.side, key.field, Missing.CLEARED),)
     state.doc = None  # a document without the field is unsafe as the basis of an update
     state.current = None

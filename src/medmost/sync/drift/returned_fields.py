@@ -1,6 +1,7 @@
 """Release the held fields that a system returns again."""
 
-from medmost.domain.record import FieldKey, Side
+from medmost.domain.reads.pair_part import FieldKey
+from medmost.domain.record import Side
 from medmost.domain.states import Missing, Presence
 from medmost.mapping.drift.lost_values import ROWS, lost_member, value_at
 from medmost.mapping.language import FieldRule

@@ -14,7 +14,8 @@ from medmost.domain.patients.erasure import (
     removal_of,
     visit_without_values,
 )
-from medmost.domain.record import BOTH, ErasedCopy, RegistryEntry, Side
+from medmost.domain.patients.pair_part import ErasedCopy, RegistryEntry
+from medmost.domain.record import BOTH, Side
 from medmost.domain.states import DocumentState
 from medmost.store import erasure
 from medmost.store.channels import documents
@@ -45,7 +46,9 @@ def find_unfinished(tx: Transaction, context: Context, patients: Collection[byte
         if is_upcoming_visit(row.pair, kind, now):
             found.visits.append(row)
         elif has_wrong_copy(row.pair, kind, row.state, row.behind, now):
-            found.wrong_copies[row.pair.id] = row.pair.erased_copy or _describe(tx, context, row, patients)
+            found.wrong_copies[row.pair.id] = row.pair.ownership.erased_copy or _describe(
+                tx, context, row, patients
+            )
     return found
 
 

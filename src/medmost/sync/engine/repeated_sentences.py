@@ -8,8 +8,9 @@ from collections.abc import Callable, Iterable
 from functools import partial
 from typing import Final, NamedTuple
 
+from medmost.domain.pair import Pair
 from medmost.domain.reads.read_purposes import READ
-from medmost.domain.record import Pair, Side
+from medmost.domain.record import Side
 from medmost.domain.results.marks import RESULT
 from medmost.domain.states import PairState
 from medmost.store.channels import documents
@@ -83,7 +84,7 @@ class RepeatedSentences:
         # An action of its own would tell the journal's readers why these results are withheld.
         work = UnitOfWork(tx, self._context, READ.action)
         for row in work.open_pairs(ids):
-            if row.pair.keeps_copy or documents.is_signed(tx, row.pair.id):
+            if row.pair.result.keeps_copy or documents.is_signed(tx, row.pair.id):
                 replan(work, row)
         finish(work)
         return bool(ids)

@@ -8,7 +8,8 @@ from typing import Final
 
 from medmost.domain.horizon import DAY_SECONDS
 from medmost.domain.kinds import Kind
-from medmost.domain.record import Pair, Side
+from medmost.domain.pair import Pair
+from medmost.domain.record import Side
 from medmost.domain.states import PairState
 from medmost.domain.summaries import summary_of
 from medmost.store import settings

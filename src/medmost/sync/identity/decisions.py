@@ -23,7 +23,9 @@ def assign_to_recipient(work: WorkingSet, row: PairRow) -> None:
     recipient = recipient_of(work, row)
     for item in work.numbers.history(row.patient_index):
         if is_same(item.person, recipient):
-            row.pair.filing = replace(row.pair.filing or INHERITED, decided_assignment=item.id)
+            row.pair.ownership.filing = replace(
+                row.pair.ownership.filing or INHERITED, decided_assignment=item.id
+            )
 
 
 def merge_people(

@@ -1,7 +1,8 @@
 """Records when a personal record received its policy number."""
 
 from medmost.domain.patients.attribution import UNKNOWN_START
-from medmost.domain.record import Filing, Side
+from medmost.domain.patients.pair_part import Filing
+from medmost.domain.record import Side
 from medmost.domain.states import Hold, Presence
 from medmost.store.records.pairs import PairRow
 from medmost.sync.pairs.context import MappedObservation
@@ -41,4 +42,4 @@ def file_record(work: WorkingSet, row: PairRow, record: MappedObservation, *, re
         side, pair.kind, observation.modified_ms, is_next_version=is_next_version
     )
     is_exact = is_next_version and observation.stamp is not None
-    pair.filing = Filing(side, earliest if was_polled or is_exact else UNKNOWN_START, latest)
+    pair.ownership.filing = Filing(side, earliest if was_polled or is_exact else UNKNOWN_START, latest)

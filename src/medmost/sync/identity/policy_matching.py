@@ -79,8 +79,8 @@ def _compare(work: UnitOfWork, row: PairRow, others: list[PairRow]) -> PairRow |
                 return other
             if verdict != "different" and ambiguous_id is None:
                 ambiguous_id = other.pair.id
-    if ambiguous_id != row.pair.may_follow:
-        if row.pair.may_follow is None:
+    if ambiguous_id != row.pair.ownership.may_follow:
+        if row.pair.ownership.may_follow is None:
             work.emit_event("ambiguous", "", POLICY, NEW_POLICY)
         set_review(work, row, ambiguous_id)
     return None
@@ -88,9 +88,9 @@ def _compare(work: UnitOfWork, row: PairRow, others: list[PairRow]) -> PairRow |
 
 def set_review(work: UnitOfWork, row: PairRow, linked_id: int | None) -> None:
     """Start or end the review of whether a policy belongs to the holder of a linked policy."""
-    if row.pair.may_follow is not None:
-        reread_records(work, row.pair.may_follow)
-    row.pair.may_follow = linked_id
+    if row.pair.ownership.may_follow is not None:
+        reread_records(work, row.pair.ownership.may_follow)
+    row.pair.ownership.may_follow = linked_id
     replan(work, row)
 
 

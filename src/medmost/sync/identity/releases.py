@@ -8,9 +8,10 @@ from msgspec.structs import replace
 
 from medmost.domain.errors import Fatal
 from medmost.domain.merge import PlannedWrite
+from medmost.domain.pair import Pair, Rejection
 from medmost.domain.pairing import confirm_delete
 from medmost.domain.reasons import DISCARD_CODE, Reason, review_reason
-from medmost.domain.record import BOTH, Pair, Rejection, Side
+from medmost.domain.record import BOTH, Side
 from medmost.domain.states import Hold, Missing, Presence
 from medmost.store.channels import citizen_reports
 from medmost.store.records.outbox.deliveries import Delivery
@@ -43,16 +44,16 @@ def end_first_reason(
     pair = row.pair
     reason = review_reason(pair)
     pair.rejection = pair.retraction = None
-    if pair.disputed:  # only a decision on the citizen's report ends this block
+    if pair.ownership.disputed:  # only a decision on the citizen's report ends this block
         apply_reports(work, pair)
     if reason in (Reason.SURPLUS, Reason.DUPLICATE) or (reason is Reason.ORPHANED and accept):
         pair.holds.discard(Hold(reason))
     elif reason in (Reason.WRITE_NOT_SHOWN, Reason.WENT_BACK):
         _repeat_suspected_read(pair, work.now, accept=accept)
     elif reason is Reason.LOST_BOOKING and accept:
-        pair.lost_booking_until = 0.0
+        pair.booking.lost_booking_until = 0.0
     elif reason is Reason.MOVED_VALUE and accept:
-        for note in [note for note in pair.retained if note.status is Missing.MOVED]:
+        for note in [note for note in pair.drift.retained if note.status is Missing.MOVED]:
             release(work, pair, note.side, note.field)
             pair.side(note.side).doc = None  # the same version is applied again
             pair.side(note.side).current = None
@@ -69,12 +70,14 @@ def end_first_reason(
 
 def _repeat_suspected_read(pair: Pair, now: float, *, accept: bool) -> None:
     """Make the next read of a held record due. After an acceptance, it confirms the clinic's state."""
-    assert pair.suspicion is not None
-    pair.suspicion = replace(pair.suspicion, due_at=now)
+    assert pair.reads.suspicion is not None
+    pair.reads.suspicion = replace(pair.reads.suspicion, due_at=now)
     if accept:
         pair.emias.was_deleted = False
-        pair.written_at = 0.0
-        pair.suspicion = replace(pair.suspicion, is_accepted=True, is_listed=False, opened_at=now, lost=None)
+        pair.reads.written_at = 0.0
+        pair.reads.suspicion = replace(
+            pair.reads.suspicion, is_accepted=True, is_listed=False, opened_at=now, lost=None
+        )
 
 
 def end_quarantine(pair: Pair) -> None:
@@ -85,14 +88,15 @@ def end_quarantine(pair: Pair) -> None:
 def dismiss(work: UnitOfWork, ids: Collection[int]) -> None:
     """Remove records from the tasks that only inform, until their cause occurs again."""
     for row in work.open_pairs(ids):
-        row.pair.has_unseen_note = row.pair.has_replaced_cancellation = row.pair.has_unnamed_applicant = False
+        row.pair.result.has_unseen_note = False
+        row.pair.request.end_tasks()
         replan(work, row)
 
 
 def apply_reports(work: UnitOfWork, pair: Pair) -> None:
     """Block or release a record according to the citizen's reports on it."""
     reports = citizen_reports.of_pair(work.tx, work.context.cipher, pair.id)
-    pair.disputed = any(report.blocks_record for report in reports)
+    pair.ownership.disputed = any(report.blocks_record for report in reports)
 
 
 def retry_rejected(work: UnitOfWork, side: Side, code: str = "") -> int:

@@ -16,8 +16,8 @@ from medmost.sync.pairs.unit_of_work import UnitOfWork
 def review_policies(work: UnitOfWork, numbers: Iterable[bytes]) -> None:
     """Hold the policies with these numbers that would expose records, and release those that no longer do."""
     for row in work.open_pairs({item.pair for number in numbers for item in work.numbers.history(number)}):
-        if would_expose_records(work, row) != row.pair.owner_unclear:
-            row.pair.owner_unclear = not row.pair.owner_unclear
+        if would_expose_records(work, row) != row.pair.ownership.owner_unclear:
+            row.pair.ownership.owner_unclear = not row.pair.ownership.owner_unclear
             replan(work, row)
 
 

@@ -12,8 +12,9 @@ import msgspec
 
 from medmost.domain.appointments.skipped_values import CORRECTED_FIELDS
 from medmost.domain.merge import merge
+from medmost.domain.pair import Pair
 from medmost.domain.pairing import reset_side, undelivered_edits
-from medmost.domain.record import BOTH, Pair, Side, SideState
+from medmost.domain.record import BOTH, Side, SideState
 from medmost.domain.rollout.stages import Stage
 from medmost.domain.states import DeliveryState, Presence
 from medmost.store.controls import stages
@@ -101,7 +102,7 @@ def repair_pairs(
         if row is None:
             continue
         is_repairable = not (row.pair.closed or row.pair.hold)
-        if is_repairable and not row.pair.disputed:
+        if is_repairable and not row.pair.ownership.disputed:
             _repair_pair(work, row, task)
         # The citizen has reported a record whose copy is lost. The report blocks a new copy.
         elif is_repairable and Side.GOSUSLUGI in task.lost:

@@ -1,9 +1,10 @@
 """Detect the return of a version that the clinic had replaced (rule: replaced-stays-replaced)."""
 
+from medmost.domain.pair import Pair
 from medmost.domain.reads import rereads
 from medmost.domain.reads.rereads import Verdict
 from medmost.domain.reads.restores import compare_times, has_gone_back
-from medmost.domain.record import Pair, Side
+from medmost.domain.record import Side
 from medmost.domain.states import Loss
 from medmost.store import settings
 from medmost.store.controls import safety_stops
@@ -28,7 +29,7 @@ def find_loss(
         return None
     if not has_gone_back(state, record.observation, record.reading):
         return None
-    suspicion = row.pair.suspicion
+    suspicion = row.pair.reads.suspicion
     is_accepted = suspicion is not None and suspicion.is_accepted and rereads.repeats(read, suspicion)
     adds_restriction = record.reading.restricted and not state.restricted
     is_linked = work.linked(row.patient_index) or work.linked(record.patient_index)
@@ -76,7 +77,7 @@ def is_restore_evident(work: WorkingSet, kind: str) -> bool:
 
 def _has_lost_its_basis(work: WorkingSet, row: PairRow, assessment: Assessment) -> bool:
     """Return whether the holds that suggested a restore have ended early, as after the lag of a replica."""
-    suspicion = row.pair.suspicion
+    suspicion = row.pair.reads.suspicion
     if suspicion is None or not suspicion.is_provisional or suspicion.is_listed:
         return False
     if assessment.verdict is not Verdict.CONFIRMED or is_restore_evident(work, row.pair.kind):
@@ -105,7 +106,7 @@ def _has_open_hold(work: WorkingSet, *, opened_by: float) -> bool:
 
 def _suggests_restore(pair: Pair) -> bool:
     """Return whether a pair has gone back. A write that no read has shown yet suggests only a replica."""
-    suspicion = pair.suspicion
-    if suspicion is None or suspicion.lost is None or pair.written_at:
+    suspicion = pair.reads.suspicion
+    if suspicion is None or suspicion.lost is None or pair.reads.written_at:
         return False
     return suspicion.is_listed or not suspicion.is_provisional

@@ -35,8 +35,12 @@ def update_summary(
     state = row.pair.side(observation.side)
     if observation.version < state.version:
         return
-    is_only_remapped = observation.side in row.pair.remapped_sides and observation.version == state.version
-    row.pair.remapped_sides = tuple(side for side in row.pair.remapped_sides if side is not observation.side)
+    is_only_remapped = (
+        observation.side in row.pair.drift.remapped_sides and observation.version == state.version
+    )
+    row.pair.drift.remapped_sides = tuple(
+        side for side in row.pair.drift.remapped_sides if side is not observation.side
+    )
     if not kind.personal:
         return
     if reading is None or (readable and not reading.problems):
@@ -107,7 +111,7 @@ def _is_handled_without_link(work: WorkingSet, row: PairRow, record: MappedObser
 def _awaits_link(work: WorkingSet, number: bytes | None) -> bool:
     """Return whether an operator has yet to decide if a policy is a linked patient's new one."""
     ids = patients.ambiguous_policies(work.tx, number) if number else []
-    return any(row.pair.may_follow is not None for row in work.open_pairs(ids))
+    return any(row.pair.ownership.may_follow is not None for row in work.open_pairs(ids))
 
 
 def _is_in_linked_account(work: WorkingSet, record: MappedObservation) -> bool:

@@ -80,10 +80,10 @@ def record_holder_decision(tx: Transaction, context: Context, id_: int, *, same:
     work = UnitOfWork(tx, context, "link.follow")
     work.load([id_])
     row = work.rows.get(id_)
-    if row is None or row.pair.may_follow is None:
+    if row is None or row.pair.ownership.may_follow is None:
         return False
-    work.load([row.pair.may_follow])
-    linked = work.rows[row.pair.may_follow]
+    work.load([row.pair.ownership.may_follow])
+    linked = work.rows[row.pair.ownership.may_follow]
     if same:
         _extend_confirmed(work, row, linked, actor=actor)
     else:
@@ -175,7 +175,7 @@ def _current_and_new_policy(
     )
     if linked is None or row is None or work.linked(row.patient_index):
         return None
-    review_pending = row.pair.may_follow == linked.pair.id
+    review_pending = row.pair.ownership.may_follow == linked.pair.id
     return (linked, row) if review_pending or (proven and ended(linked) and not ended(row)) else None
 
 

@@ -74,7 +74,7 @@ def resume(work: UnitOfWork, row: PairRow, record: MappedObservation) -> PairRow
         replan(work, source)
     if is_erased(work, record.patient_index):
         # An earlier cancellation is no request, because staff may have reopened the visit since.
-        row.pair.is_settled = previous is not None and previous.version == record.observation.version
+        row.pair.booking.is_settled = previous is not None and previous.version == record.observation.version
     elif record.reading and not record.reading.problems and _is_untouched(work, record, previous):
         for at in BOTH:  # every difference is the clinic's change
             row.pair.side(at).baseline = dict(record.reading.fields)

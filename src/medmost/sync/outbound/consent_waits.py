@@ -6,7 +6,8 @@ Only a first copy waits. A copy that the recipient already has is still correcte
 from functools import partial
 
 from medmost.domain.consents.consent_scope import Scope
-from medmost.domain.record import Pair, Side
+from medmost.domain.pair import Pair
+from medmost.domain.record import Side
 from medmost.domain.wait_reasons import WaitReason
 from medmost.store.channels import documents
 from medmost.store.records.outbox import deliveries, wakeups

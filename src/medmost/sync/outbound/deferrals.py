@@ -80,7 +80,7 @@ def defers_write(claim: Claim, plan: Plan, polls: FirstPolls) -> bool:
     if claim.side is not Side.GOSUSLUGI:
         return False
     # A reread suggests that the clinic has deleted or reverted the record (rule: rereads-need-evidence).
-    if op == "create" and claim.row.pair.suspicion is not None:
+    if op == "create" and claim.row.pair.reads.suspicion is not None:
         claim.postpone(MAX_WAIT_SECONDS, WaitReason.UNVERIFIED)
         return True
     # Release 0.10.0 has stored a note that may concern a withheld test (rule: own-notes-only).

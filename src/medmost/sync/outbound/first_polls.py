@@ -7,8 +7,9 @@ changed or deleted in the lost period (rule: resume-from-cursors).
 
 from functools import cached_property
 
+from medmost.domain.pair import Pair
 from medmost.domain.patients.reassignment import side_to_delete
-from medmost.domain.record import BOTH, POLICY, Pair, Side
+from medmost.domain.record import BOTH, POLICY, Side
 from medmost.domain.results.marks import RESULT
 from medmost.domain.states import Hold, Presence
 from medmost.store import settings

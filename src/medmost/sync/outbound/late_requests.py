@@ -4,9 +4,11 @@ See (rule: requests-expire) and (rule: offered-is-bookable).
 """
 
 from medmost.domain.appointments.answers import LATE
+from medmost.domain.appointments.pair_part import Decline
 from medmost.domain.appointments.plans import rejection_values
 from medmost.domain.horizon import starts_at
-from medmost.domain.record import Decline, Fields, Pair, Side
+from medmost.domain.pair import Pair
+from medmost.domain.record import Fields, Side
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.working_set import WorkingSet
 
@@ -23,7 +25,7 @@ def decline_reason(work: WorkingSet, pair: Pair, op: str, fields: Fields) -> str
     if not (kind.is_appointment and kind.is_remote(Side.GOSUSLUGI)) or request is None:
         return None
     if op == "create":
-        is_request = pair.is_new_booking
+        is_request = pair.booking.is_new_booking
     else:  # an operator's decision is a move by staff
         is_request = any(name in fields and name not in pair.pending_decisions for name in _PLACE_FIELDS)
     is_upcoming = kind.has_initial_status(request) and (starts_at(kind, request) or 0) > work.now
@@ -44,7 +46,7 @@ def is_late(context: Context, pair: Pair, op: str, fields: Fields) -> bool:
     if start is None or not is_booking or (now := context.systems_time()) is None or start > now:
         return False
     if op == "create":
-        return pair.is_new_booking
+        return pair.booking.is_new_booking
     was_made_in_advance = copy.modified_ms is not None and copy.modified_ms / 1000 < start
     return was_made_in_advance or (starts_at(kind, pair.emias.current or {}) or 0) > now
 
@@ -52,4 +54,4 @@ def is_late(context: Context, pair: Pair, op: str, fields: Fields) -> bool:
 def decline(pair: Pair, reason: str) -> None:
     """Let the decision table answer the portal's current request as if the clinic had rejected it."""
     copy = pair.gosuslugi
-    pair.declined = Decline(ref=copy.ref, version=copy.version, code=reason, meaning=reason)
+    pair.booking.declined = Decline(ref=copy.ref, version=copy.version, code=reason, meaning=reason)

@@ -234,11 +234,11 @@ def _handle_unannounced_change(attempt: Attempt, observed: MappedObservation) ->
     if verdict is Verdict.UNCHANGED:
         state.doc = None  # the difference is no change, but the write must be based on the new document
     ingest_record(work, observed)
-    if attempt.pair.suspicion is None:
+    if attempt.pair.reads.suspicion is None:
         attempt.finish()
     else:
         # A lagging replica or a lost permission can cause the same read (rule: rereads-need-evidence).
-        wait_seconds = next_wait(attempt.pair.suspicion, work.now)
+        wait_seconds = next_wait(attempt.pair.reads.suspicion, work.now)
         attempt.retry_in(max(wait_seconds / READS_PER_WAIT, 1.0), WaitReason.UNVERIFIED)
     return True
 

@@ -44,7 +44,7 @@ def store_notice(attempt: Attempt, observed: MappedObservation) -> None:
     is_usable = reading is not None and not reading.problems and not is_wrong_patient(attempt, observed)
     reasons = visibility_of(work, attempt.row).reasons
     kind = work.context.declared_kind(pair.kind)
-    pair.notice = notice_for(pair, kind, reading.fields, reasons) if reading and is_usable else {}
+    pair.booking.notice = notice_for(pair, kind, reading.fields, reasons) if reading and is_usable else {}
     attempt.finish()
 
 
@@ -52,7 +52,7 @@ def store_notice(attempt: Attempt, observed: MappedObservation) -> None:
 def handle_rejected_retraction(attempt: Attempt, sent: Sent) -> None:
     """Remove the copy of an appointment that cannot be corrected. Any other rejection needs an operator."""
     if sent.op == "create":  # without its notice, the booking is still withdrawn
-        attempt.pair.notice = None
+        attempt.pair.booking.notice = None
         attempt.report_rejection(NO_NOTICE)
         attempt.finish()
         return

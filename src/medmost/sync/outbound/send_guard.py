@@ -13,7 +13,8 @@ from functools import partial
 
 from medmost.domain.decisions import source_has_changed
 from medmost.domain.errors import MedmostError
-from medmost.domain.record import Pair, Sent, Side
+from medmost.domain.pair import Pair
+from medmost.domain.record import Sent, Side
 from medmost.domain.states import DeliveryState, Hold
 from medmost.store import settings
 from medmost.store.controls import stages as kind_stages
@@ -174,7 +175,7 @@ def _record_allows(work: WorkingSet, row: PairRow, request: OutboundRequest) -> 
     if sent.for_retraction and request.op != "create":
         return True
     plan = plan_pair(work, row)
-    if pair.notice and plan.retracts:
+    if pair.booking.notice and plan.retracts:
         return True
     is_withheld = Hold.QUARANTINED in pair.holds if plan.visibility is None else plan.visibility.is_withheld
     if is_withheld or wait_for_policy(work, row, request.side, plan) is not None:
@@ -185,7 +186,9 @@ def _record_allows(work: WorkingSet, row: PairRow, request: OutboundRequest) -> 
         return True
     if work.now - request.claimed_at > work.context.deadline and _is_outdated(pair, request, sent):
         return False
-    is_suspected_copy = request.op == "create" and request.side is Side.GOSUSLUGI and bool(pair.suspicion)
+    is_suspected_copy = (
+        request.op == "create" and request.side is Side.GOSUSLUGI and bool(pair.reads.suspicion)
+    )
     return not is_suspected_copy and not must_wait(work, pair, request.side, sent)
 
 

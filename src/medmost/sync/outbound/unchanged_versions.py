@@ -24,11 +24,11 @@ def as_new_version(work: UnitOfWork, outcome: Outcome, observed: MappedObservati
         return
     state = row.pair.side(side)
     assert state.sent is not None
-    replaced = replaced_contents(work, row, observed) if side is Side.EMIAS else row.pair.replaced
+    replaced = replaced_contents(work, row, observed) if side is Side.EMIAS else row.pair.reads.replaced
     state.version = state.sent.expected = state.version - 1
     yield
     # A lagging replica can still return the earlier content (rule: rereads-need-evidence).
-    row.pair.replaced = replaced
+    row.pair.reads.replaced = replaced
 
 
 def _is_result(state: SideState, outcome: Outcome, observed: MappedObservation) -> bool:

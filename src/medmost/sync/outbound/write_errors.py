@@ -76,7 +76,9 @@ def _handle_transient_error(attempt: Attempt, error: Transient, jitter: Callable
     # A migration under a rate limit can take longer than a delivery is allowed to fail.
     is_throttled_history = attempt.request.priority.is_history and is_throttled
     # After an error of the system, only a request that is sent can fail the delivery, with its true reason.
-    is_postponed_retry = reason == WaitReason.RATE_LIMIT and attempt.side.value in attempt.pair.failures
+    is_postponed_retry = (
+        reason == WaitReason.RATE_LIMIT and attempt.side.value in attempt.pair.delivery.failures
+    )
     attempt.retry_in(delay_seconds, reason, may_fail=not (is_throttled_history or is_postponed_retry))
 
 

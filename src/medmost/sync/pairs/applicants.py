@@ -3,8 +3,10 @@
 from typing import Final
 
 from medmost.domain.horizon import DAY_SECONDS
+from medmost.domain.pair import Pair
 from medmost.domain.reasons import BLOCKING, UNLINKED_REQUEST, Reason
-from medmost.domain.record import BOTH, Fields, Pair, Sent, Side
+from medmost.domain.record import BOTH, Fields, Sent, Side
+from medmost.domain.requests.pair_part import Applicant
 from medmost.domain.requests.progress import REQUEST, is_unfinished
 from medmost.domain.states import Presence
 from medmost.store.records.pairs import PairRow
@@ -61,7 +63,7 @@ def recheck_unlinked_requests(tx: Transaction, context: Context) -> None:
 
 def applicant_fields(work: WorkingSet, row: PairRow) -> Fields:
     """Return the applicant's account and its relation to the patient, for a new request at the clinic."""
-    if row.pair.kind != REQUEST or row.pair.omits_applicant:
+    if row.pair.kind != REQUEST or row.pair.request.applicant is not Applicant.NAMED:
         return {}
     # An earlier release has stored the document without this field.
     order = work.context.mappings[REQUEST].read(Side.GOSUSLUGI, row.pair.gosuslugi.doc or {}).fields
@@ -85,6 +87,8 @@ def omit_applicant(context: Context, pair: Pair, sent: Sent) -> bool:
     fields = context.mappings[REQUEST].read(Side.EMIAS, sent.doc or {}).fields
     relation = fields.get("applicant_relation")
     has_link = not pair.requested or relation in ("linked", "other")  # the patient may have linked since
-    pair.omits_applicant = has_link and bool(fields.get("applicant_account") or relation)
-    pair.has_unnamed_applicant = pair.omits_applicant and relation != "linked"
-    return pair.omits_applicant
+    if not (has_link and (fields.get("applicant_account") or relation)):
+        pair.request.applicant = Applicant.NAMED
+        return False
+    pair.request.applicant = Applicant.OMITTED if relation == "linked" else Applicant.OMITTED_UNVERIFIED
+    return True

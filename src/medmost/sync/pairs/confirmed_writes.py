@@ -11,7 +11,8 @@ from typing import Final
 
 from medmost.domain.horizon import DAY_SECONDS
 from medmost.domain.kinds import Kind
-from medmost.domain.record import Pair, Sent, Side, SideState
+from medmost.domain.pair import Pair
+from medmost.domain.record import Sent, Side, SideState
 from medmost.domain.routes import RouteName
 from medmost.domain.states import Presence
 from medmost.domain.summaries import CANCELLED, STATUS

@@ -15,7 +15,8 @@ from typing import NamedTuple
 
 from medmost.domain import pairing
 from medmost.domain.kinds import Kind
-from medmost.domain.record import BOTH, Fields, Pair, Problem, Reading, Side, SideState
+from medmost.domain.pair import Pair
+from medmost.domain.record import BOTH, Fields, Problem, Reading, Side, SideState
 from medmost.domain.results.corrections import keeps_wording
 from medmost.domain.results.marks import with_correction
 from medmost.domain.states import PairState, Presence
@@ -105,7 +106,7 @@ def _discard_unreadable(pair: Pair, kind: Kind, before: dict[Side, _Mapped]) -> 
         if is_readable and any((problem.field, problem.reason) not in known for problem in state.problems):
             state.doc = None
             state.problems = ()
-            pair.remapped_sides += (side,)
+            pair.drift.remapped_sides += (side,)
             state.restricted |= before[side].restricted
 
 
@@ -150,7 +151,7 @@ def remap_pair(
     for side in BOTH:
         changed = changed or after[side] != _stored(pair.side(side))
     # A sentence may now be listed, although another one still restricts the result.
-    if not (changed or pair.sentences):
+    if not (changed or pair.result.sentences):
         return False
     pair.emias.edits = pairing.undelivered_edits(pair.emias)
     for held_side, name in was_held:
@@ -192,7 +193,7 @@ def _remap_side(state: SideState, side: Side, mapping: KindMapping, apply_holds:
 def _marked(pair: Pair, fields: Fields, marks: ResultMarks | None, now: float) -> Fields:
     """Return the new fields of the clinic's record with its correction mark."""
     if marks is None:
-        return with_correction(fields, pair.correction)
+        return with_correction(fields, pair.result.correction)
     reading = Reading(fields)
     if marks.rendered(pair, reading).fields != pair.emias.current:
         marks.remember_shown(pair)

@@ -8,7 +8,8 @@ from enum import Enum, auto
 import msgspec
 
 from medmost.domain.kinds import Kind
-from medmost.domain.record import FieldKey, Fields, Reading, Side
+from medmost.domain.reads.pair_part import FieldKey
+from medmost.domain.record import Fields, Reading, Side
 from medmost.mapping.drift.classify import sections_of
 from medmost.mapping.drift.lost_values import lost_member
 from medmost.mapping.drift.profile import SchemaLearner
@@ -121,7 +122,7 @@ class SchemaWatch:
         held = self.held.get(side_kind, frozenset())
         state = row.pair.side(side_kind[0])
         # For fields in `omitted_fields`, accept the new reading even if it has no value.
-        retained = row.pair.retained_fields(side_kind[0]) - set(state.omitted_fields)
+        retained = row.pair.drift.retained_fields(side_kind[0]) - set(state.omitted_fields)
         if state.sent is not None:
             retained -= state.sent.fields.keys()  # medmost's own write may have cleared these fields
             held -= state.sent.fields.keys() - self.held_at(side_kind, owning_clinic(row.pair))

@@ -9,7 +9,8 @@ from typing import NamedTuple
 import structlog
 
 from medmost.domain.errors import MedmostError, Unusable
-from medmost.domain.record import FieldKey, Side
+from medmost.domain.reads.pair_part import FieldKey
+from medmost.domain.record import Side
 from medmost.domain.states import ABSENT, UNDECIDED, Missing
 from medmost.domain.summaries import can_mislead
 from medmost.mapping.drift.classify import MIN_RUN
@@ -175,7 +176,9 @@ def _conclude_probe(tx: Transaction, context: Context, key: FieldKey, probe: _Pr
     values = own if is_judged_alone else pending
     refs = [] if are_others_intact else probe.refs
     rows = work.open_pairs({work.alias(key.kind, key.side, ref)[0] or 0 for ref in refs})
-    lost_too = {row.pair.id: row.pair for row in rows if key.field in row.pair.retained_fields(key.side)}
+    lost_too = {
+        row.pair.id: row.pair for row in rows if key.field in row.pair.drift.retained_fields(key.side)
+    }
     is_unedited = any(value.is_unedited for value in values if value.pair in lost_too)
     edits = len({value.edit or value.pair for value in values})
     has_no_label_left = not refs and is_label(context, key) and _count_unannounced(values) > 1
@@ -212,7 +215,7 @@ def _apply_next_batch(tx: Transaction, context: Context, key: FieldKey) -> bool:
             retain(work, row.pair, key, value._replace(status=Missing.HELD.value))
             is_edited = key.side is Side.EMIAS and not value.is_unedited
             if is_edited and kind.personal and can_mislead(kind, key.field):
-                row.pair.unread_fields = tuple(sorted({*row.pair.unread_fields, key.field}))
+                row.pair.drift.unread_fields = tuple(sorted({*row.pair.drift.unread_fields, key.field}))
         else:
             accept_loss(work, key, row, is_unedited=bool(value.is_unedited))
         replan(work, row)

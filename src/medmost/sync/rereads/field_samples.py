@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from random import Random
 
-from medmost.domain.record import FieldKey
+from medmost.domain.reads.pair_part import FieldKey
 from medmost.store.filters import RecordFilter
 from medmost.store.records import pairs
 from medmost.store.records.pairs import PairRow
@@ -50,5 +50,5 @@ def random_sample(context: Context, refs: list[str]) -> list[str]:
 def has_field(context: Context, key: FieldKey, path: str, row: PairRow) -> bool:
     state = row.pair.side(key.side)
     value = (state.current or {}).get(key.field)
-    is_own = value is not None and key.field not in row.pair.retained_fields(key.side)
+    is_own = value is not None and key.field not in row.pair.drift.retained_fields(key.side)
     return bool(state.ref) and is_own and shows_field(context, key, path, state.doc)

@@ -9,7 +9,9 @@ from typing import Final
 import structlog
 
 from medmost.domain.errors import MedmostError, Unusable
-from medmost.domain.record import FieldKey, Observation, Pair, Side
+from medmost.domain.pair import Pair
+from medmost.domain.reads.pair_part import FieldKey
+from medmost.domain.record import Observation, Side
 from medmost.domain.states import Missing
 from medmost.mapping.drift.classify import MIN_RUN
 from medmost.store.controls import drift

@@ -7,8 +7,9 @@ from collections import defaultdict
 from dataclasses import dataclass, field
 from functools import partial
 
+from medmost.domain.reads.pair_part import FieldKey
 from medmost.domain.reads.read_purposes import VERIFY
-from medmost.domain.record import FieldKey, Side
+from medmost.domain.record import Side
 from medmost.mapping.drift.classify import MIN_RUN
 from medmost.mapping.drift.cleared_fields import MIN_CLEARED
 from medmost.mapping.drift.lost_values import lost_member

@@ -38,7 +38,7 @@ def record_unknown_ids(
 
 def _record(work: UnitOfWork, row: PairRow, read: Reread, *, has_failed: bool) -> None:
     pair = row.pair
-    suspicion = pair.suspicion
+    suspicion = pair.reads.suspicion
     has_copy = pair.emias.presence == Presence.HERE and pair.gosuslugi.presence == Presence.HERE
     is_unsettled = has_failed and suspicion is not None and pair.emias.presence == Presence.HERE
     if not (has_copy or is_unsettled or pair.emias.was_deleted):
@@ -47,7 +47,7 @@ def _record(work: UnitOfWork, row: PairRow, read: Reread, *, has_failed: bool) -
     elif suspicion is None or not rereads.repeats(read, suspicion):
         suspect(work, row, read)
     elif not suspicion.opened_at <= read.requested_at < suspicion.due_at:
-        pair.suspicion = replace(
+        pair.reads.suspicion = replace(
             suspicion,
             due_at=work.now + suspicion.stated_seconds,
             opened_at=min(suspicion.opened_at, work.now),

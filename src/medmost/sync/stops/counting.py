@@ -61,9 +61,9 @@ def _new_findings(work: UnitOfWork) -> dict[Tally, Counter[str]]:
         if row is not None and not work.purpose.is_reread:
             period = period_started_at(tally.side.value, tally.kind)
             name = f"{tally.side}:{tally.what}"
-            if row.pair.counted_in.get(name) == period:
+            if row.pair.stops.counted_in.get(name) == period:
                 continue
-            row.pair.counted_in[name] = period
+            row.pair.stops.counted_in[name] = period
             work.dirty.add(pair)
         found[tally][clinic] += 1
     return found

@@ -8,7 +8,8 @@ import orjson
 from medmost.domain import safety_stops
 from medmost.domain.kinds import Kind, Style
 from medmost.domain.merge import PlannedWrite, changed
-from medmost.domain.record import BOTH, Pair, Side, SideState
+from medmost.domain.pair import Pair
+from medmost.domain.record import BOTH, Side, SideState
 
 
 def detect_ping_pong(pair: Pair, kind: Kind, side: Side, planned: PlannedWrite, now: float) -> bool:
@@ -23,11 +24,11 @@ def detect_ping_pong(pair: Pair, kind: Kind, side: Side, planned: PlannedWrite, 
     target_fields = pair.side(side).current or {}
     for name, value in planned.fields.items():
         if name in pair.pending_decisions or name in pair.review_fields:
-            pair.recent_flips.pop(name, None)
+            pair.stops.recent_flips.pop(name, None)
             continue
         if kind.field(name).style is not Style.REPLACE:
             continue
-        history = tuple(pair.recent_flips.get(name) or ())
+        history = tuple(pair.stops.recent_flips.get(name) or ())
         current_digest = _digest(target_fields.get(name))
         if history and history[-1].to == side.value and history[-1].value == current_digest:
             history = ()  # only one side is changing this value, so there is no loop
@@ -38,12 +39,12 @@ def detect_ping_pong(pair: Pair, kind: Kind, side: Side, planned: PlannedWrite, 
             history = safety_stops.add_flip(history, current_digest, now)
         turns = safety_stops.add_flip(history, _digest(value), now, side.value)
         if safety_stops.too_many_flips(turns).stops:
-            pair.recent_flips.pop(name, None)
+            pair.stops.recent_flips.pop(name, None)
             if name not in pair.review_fields:
                 pair.review_fields.append(name)
             flipped = True
         else:
-            pair.recent_flips[name] = list(turns)
+            pair.stops.recent_flips[name] = list(turns)
     return flipped
 
 

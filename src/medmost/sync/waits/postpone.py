@@ -4,7 +4,8 @@ A rejection for an unknown parent usually means that the parent is still queued.
 specific pair, without a time limit, and is resumed when the parent arrives.
 """
 
-from medmost.domain.record import BOTH, Pair, Side
+from medmost.domain.pair import Pair
+from medmost.domain.record import BOTH, Side
 from medmost.domain.states import DeliveryState, Hold, Presence
 from medmost.domain.traffic.priorities import FIRST_HISTORY_RANK
 from medmost.domain.wait_reasons import WaitReason
@@ -104,7 +105,7 @@ def wait(
         if not delivery.is_failed:
             work.emit_event("dead", delivery.side, delivery.kind, "MM-DELIVERY-DEAD")
         has_record = row.pair.side(Side(delivery.side)).presence == Presence.HERE
-        if delivery.keeps_failing or has_record or row.pair.notice:
+        if delivery.keeps_failing or has_record or row.pair.booking.notice:
             delivery.keeps_failing = 1
         else:
             delivery.state = DeliveryState.FAILED
@@ -123,10 +124,10 @@ def _start_retry_period(work: UnitOfWork, pair: Pair, delivery: Delivery) -> flo
     The period of a current change starts when it is queued. History can be queued for days, so its period
     starts with the first failed attempt. A stored time before `first_at` belongs to an earlier delivery.
     """
-    is_first_failure = delivery.rank >= FIRST_HISTORY_RANK and pair.retries_since < delivery.first_at
-    if is_first_failure or pair.retries_since > work.now:  # rule: own-clock-prolongs-nothing
-        pair.retries_since = work.now
-    return max(pair.retries_since, delivery.first_at)
+    is_first_failure = delivery.rank >= FIRST_HISTORY_RANK and pair.delivery.retries_since < delivery.first_at
+    if is_first_failure or pair.delivery.retries_since > work.now:  # rule: own-clock-prolongs-nothing
+        pair.delivery.retries_since = work.now
+    return max(pair.delivery.retries_since, delivery.first_at)
 
 
 def wait_with_backoff(

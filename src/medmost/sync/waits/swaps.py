@@ -10,8 +10,9 @@ from typing import Final
 
 from medmost.domain.duplicates import are_different_pairs, may_share_key
 from medmost.domain.kinds import Kind, Style
+from medmost.domain.pair import Pair
 from medmost.domain.patients.reassignment import detach_record
-from medmost.domain.record import BOTH, Pair, Sent, Side
+from medmost.domain.record import BOTH, Sent, Side
 from medmost.domain.states import Hold, Presence
 from medmost.store.records.pairs import PairRow
 from medmost.sync.pairs.organizations.first_copies import has_had_copy
@@ -171,7 +172,7 @@ def _release_successor(work: UnitOfWork, row: PairRow, side: Side) -> None:
     all_held = all(Hold.DUPLICATE in other.pair.holds for other in remaining)
     if remaining and all_held and (same_patient or len(remaining) == 1):
         remaining[0].pair.holds.discard(Hold.DUPLICATE)
-        remaining[0].pair.had_copy |= same_patient and has_had_copy(row.pair)
+        remaining[0].pair.first_copy.had_copy |= same_patient and has_had_copy(row.pair)
         replan(work, remaining[0])
 
 

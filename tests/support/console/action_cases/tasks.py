@@ -73,7 +73,7 @@ async def change_notes(env: ConsoleEnv, refs: tuple[str, ...] = ("first",)) -> N
     def flag(tx: Transaction) -> None:
         work = UnitOfWork(tx, env.backend.context, "test")
         for row in work.open_pairs(pairs.ids_in_states(tx, ["result"], ["level"], 9)):
-            row.pair.has_unseen_note |= row.pair.emias.ref in refs
+            row.pair.result.has_unseen_note |= row.pair.emias.ref in refs
             replan(work, row)
         finish(work)
 

@@ -8,6 +8,7 @@ from msgspec.structs import replace
 from medmost.config.system_files import with_channels
 from medmost.domain import decisions, pairing
 from medmost.domain.appointments import answers, notices
+from medmost.domain.appointments.pair_part import Decline
 from medmost.domain.appointments.plans import answer_blocked, merge_appointment
 from medmost.domain.appointments.requests import (
     is_reopened,
@@ -25,25 +26,17 @@ from medmost.domain.appointments.values import (
 )
 from medmost.domain.kinds import Owner, Review
 from medmost.domain.merge import AutoResolution, PlannedWrite
+from medmost.domain.pair import Rejection
 from medmost.domain.patients import erasure
+from medmost.domain.patients.pair_part import ErasedCopy
 from medmost.domain.reasons import Reason
-from medmost.domain.record import (
-    BOTH,
-    Decline,
-    ErasedCopy,
-    Observation,
-    Pair,
-    Problem,
-    Reading,
-    Rejection,
-    Side,
-    SideState,
-)
+from medmost.domain.record import BOTH, Observation, Problem, Reading, Side, SideState
 from medmost.domain.retractions import plan_retractions
 from medmost.domain.states import Hold, Presence
 from medmost.domain.summaries import summarize
 from medmost.domain.visibility import Consent, visibility
 from support.memory.app import mappings
+from support.pair_fields import pair_with
 
 VISIT = mappings()["visit"].kind
 AGREED = {field.name: field.example for field in mappings()["visit"].rule.fields} | {"cancel_reason": None}
@@ -66,7 +59,7 @@ def rejected(reason):
 
 def visit(portal=(), clinic=(), agreed=(), **flags):
     """Return a pair that was in sync, with the values `agreed`, before these changes."""
-    pair = Pair(id=1, kind="visit", **flags)
+    pair = pair_with(id=1, kind="visit", **flags)
     baseline = AGREED | dict(agreed)
     for side, change in zip(BOTH, (portal, clinic), strict=True):
         state = SideState(version=2, baseline=None if NEVER in (portal, clinic) else dict(baseline))
@@ -370,7 +363,7 @@ def test_request_is_settled_once_neither_system_has_a_booking(portal, clinic, ou
     for was_settled, expected in zip((False, True), outcomes, strict=True):
         pair = visit(portal, clinic, is_settled=was_settled)
         settle(pair, VISIT)
-        assert pair.is_settled is expected
+        assert pair.booking.is_settled is expected
 
 
 def test_cancellation_note_is_told_from_a_move_note():
@@ -571,19 +564,19 @@ def test_a_withdrawn_booking_is_replaced_with_a_notice(portal, clinic, reason):
     pair = visit(portal, clinic)
     assert notices.needs_notice(pair, VISIT, UNLINKED, BEFORE)
     assert not notices.needs_notice(pair, VISIT, UNLINKED, AFTER)
-    pair.notice = notices.notice_for(pair, VISIT, pair.gosuslugi.current, UNLINKED)
-    assert pair.notice.items() >= ((portal or TEN) | rejected(reason)).items()
-    assert "comment" not in pair.notice
+    pair.booking.notice = notices.notice_for(pair, VISIT, pair.gosuslugi.current, UNLINKED)
+    assert pair.booking.notice.items() >= ((portal or TEN) | rejected(reason)).items()
+    assert "comment" not in pair.booking.notice
     notices.update_notice(pair, VISIT, PlannedWrite("delete", {}), retracts=True)
-    assert (notices.plan_notice(pair, VISIT, UNLINKED, BEFORE), pair.has_notice) == ({}, False)
+    assert (notices.plan_notice(pair, VISIT, UNLINKED, BEFORE), pair.booking.has_notice) == ({}, False)
     pairing.confirm_delete(pair, Side.GOSUSLUGI, 3)
     planned = notices.plan_notice(pair, VISIT, UNLINKED, BEFORE)[Side.GOSUSLUGI]
-    assert (planned.op, planned.fields) == ("create", pair.notice)
+    assert (planned.op, planned.fields) == ("create", pair.booking.notice)
     assert notices.plan_notice(pair, VISIT, UNLINKED, AFTER) == {}
     notices.update_notice(pair, VISIT, planned, retracts=True)
-    assert pair.has_notice
+    assert pair.booking.has_notice
     notices.update_notice(pair, VISIT, planned, retracts=False)
-    assert pair.notice is None
+    assert pair.booking.notice is None
 
 
 @pytest.mark.parametrize("reason", [Reason.RESTRICTED, Reason.IDENTITY, Reason.QUARANTINED, Reason.DISPUTED])
@@ -643,7 +636,7 @@ def test_answered_deletion_is_reviewed_only_if_it_was_uncertain(baseline, confli
 def test_a_notice_is_remembered_until_the_booking_returns(portal, has_notice):
     pair = visit(portal, NOON, has_notice=True)
     notices.update_notice(pair, VISIT, None, retracts=False)
-    assert pair.has_notice == has_notice
+    assert pair.booking.has_notice == has_notice
 
 
 # ---------------------------------------------------------------- what the citizen is told
@@ -750,7 +743,7 @@ def test_booking_is_not_read_for_a_notice_that_needs_no_values(pair, kind):
 def test_values_of_a_notice_are_erased_if_the_booking_is_updated_instead():
     pair = visit(notice=TEN)
     notices.update_notice(pair, VISIT, PlannedWrite("put", CANCELLED), retracts=True)
-    assert pair.notice is None
+    assert pair.booking.notice is None
 
 
 # ---------------------------------------------------------------- what the journal and the operator get

@@ -5,7 +5,8 @@ import pytest
 from medmost.domain.patients import attribution
 from medmost.domain.patients.attribution import FIRST_HOLDER, INHERITED, OPEN, Assignment
 from medmost.domain.patients.identity import Person
-from medmost.domain.record import Filing, Side
+from medmost.domain.patients.pair_part import Filing
+from medmost.domain.record import Side
 from support.memory.clinic import ANNA, VERA, ZOYA
 
 A, Z, V = (Person(**person) for person in (ANNA, ZOYA, VERA))

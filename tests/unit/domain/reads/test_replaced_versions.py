@@ -5,13 +5,17 @@ from datetime import timedelta
 import pytest
 from msgspec.structs import replace
 
+from medmost.domain.pair import Pair
 from medmost.domain.pairing import apply_version
+from medmost.domain.patients.pair_part import Filing
+from medmost.domain.reads.pair_part import Suspicion
 from medmost.domain.reads.rereads import next_wait
 from medmost.domain.reads.restores import has_gone_back, was_entered_since
 from medmost.domain.reasons import WITHHOLDING, Reason, blocked_state, loss_of, reasons_of
-from medmost.domain.record import Filing, Observation, Pair, Reading, Side, SideState, Suspicion
+from medmost.domain.record import Observation, Reading, Side, SideState
 from medmost.domain.states import Loss, PairState
 from support.memory.records import START
+from support.pair_fields import pair_with
 from support.restored_pairs import KIND
 
 PERSONAL = replace(KIND, personal=True, patient="patient")
@@ -82,7 +86,7 @@ def test_a_record_that_was_deleted_stays_so_until_it_is_saved():
         False,
         False,
     ]
-    pair.suspicion = SUSPICION
+    pair.reads.suspicion = SUSPICION
     assert reasons_of(pair) == {Reason.WAS_DELETED} <= WITHHOLDING
     apply_version(pair, PERSONAL, read(11, 11), Reading({}))
     assert not pair.emias.was_deleted
@@ -90,16 +94,16 @@ def test_a_record_that_was_deleted_stays_so_until_it_is_saved():
 
 def test_a_lost_restriction_is_listed_although_the_record_is_withheld():
     pair = Pair(id=1, kind="result", emias=SideState(restricted=True))
-    pair.suspicion = replace(SUSPICION, lost=Loss.RESTRICTION)
+    pair.reads.suspicion = replace(SUSPICION, lost=Loss.RESTRICTION)
     assert (loss_of(pair), blocked_state(pair, has_consent=True)) == (None, PairState.WITHHELD)
-    pair.suspicion = replace(pair.suspicion, is_listed=True)
+    pair.reads.suspicion = replace(pair.reads.suspicion, is_listed=True)
     assert (loss_of(pair), blocked_state(pair, has_consent=True)) == (Loss.RESTRICTION, PairState.AMBIGUOUS)
     assert reasons_of(pair) == {Reason.WENT_BACK, Reason.RESTRICTED}
 
 
 def test_a_write_that_was_never_shown_is_no_lost_change():
     suspicion = replace(SUSPICION, lost=Loss.CHANGE, is_listed=True)
-    assert reasons_of(Pair(id=1, kind="visit", suspicion=suspicion, written_at=1.0)) == {
+    assert reasons_of(pair_with(id=1, kind="visit", suspicion=suspicion, written_at=1.0)) == {
         Reason.WRITE_NOT_SHOWN
     }
 
@@ -121,7 +125,7 @@ def test_only_the_reads_of_a_listed_suspicion_back_off():
     ],
 )
 def test_a_booking_counts_from_its_delivery(filing, sent_at, expected):
-    pair = Pair(id=1, kind="visit", filing=filing, emias=SideState(sent_at=sent_at))
+    pair = pair_with(id=1, kind="visit", filing=filing, emias=SideState(sent_at=sent_at))
     assert was_entered_since(pair, 5_000) == expected
 
 

@@ -4,6 +4,8 @@ from datetime import UTC, datetime
 
 import pytest
 
+from medmost.domain.pair import Pair
+from medmost.domain.reads.pair_part import Retained, Suspicion
 from medmost.domain.reads.read_purposes import VERIFY
 from medmost.domain.reads.rereads import (
     MISSING,
@@ -17,11 +19,12 @@ from medmost.domain.reads.rereads import (
     judge,
 )
 from medmost.domain.reasons import Reason, reasons_of
-from medmost.domain.record import Pair, Problem, Reading, Retained, Side, SideState, Summary, Suspicion
+from medmost.domain.record import Problem, Reading, Side, SideState, Summary
 from medmost.domain.safety_stops import Limit
 from medmost.domain.states import Missing, Presence
 from medmost.domain.summaries import can_mislead
 from support.memory.app import mappings
+from support.pair_fields import pair_with
 
 STORED = Known(version=5, exists=True, stored_at=100.0, replaced=(b"old",))
 DAY = 86400
@@ -130,12 +133,12 @@ def test_only_a_listed_suspicion_is_a_reason(digest, reason):
     times = dict.fromkeys(("read_at", "due_at", "opened_at", "stated_seconds"), 1.0)
     for is_listed in (False, True):
         suspicion = Suspicion(version=1, digest=digest, is_listed=is_listed, **times)
-        assert (reason in reasons_of(Pair(id=1, kind="visit", suspicion=suspicion))) == is_listed
+        assert (reason in reasons_of(pair_with(id=1, kind="visit", suspicion=suspicion))) == is_listed
 
 
 @pytest.mark.parametrize("presence", [Presence.HERE, Presence.NEVER])
 def test_an_unread_change_is_a_reason_only_with_a_copy(presence):
-    pair = Pair(id=1, kind="visit", gosuslugi=SideState(presence=presence), unread_fields=("status",))
+    pair = pair_with(id=1, kind="visit", gosuslugi=SideState(presence=presence), unread_fields=("status",))
     assert (Reason.UNREAD_CHANGE in reasons_of(pair)) == (presence == Presence.HERE)
 
 
@@ -160,7 +163,7 @@ def test_a_visit_without_a_known_start_is_not_upcoming():
 
 @pytest.mark.parametrize("status", [Missing.MOVED, Missing.AWAITS_SAMPLE])
 def test_only_a_moved_value_lists_its_record(status):
-    pair = Pair(id=1, kind="policy", retained=(Retained(Side.EMIAS, "snils", status),))
+    pair = pair_with(id=1, kind="policy", retained=(Retained(Side.EMIAS, "snils", status),))
     assert reasons_of(pair) == ({Reason.MOVED_VALUE} if status is Missing.MOVED else set())
 
 

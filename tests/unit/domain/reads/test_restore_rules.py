@@ -9,9 +9,10 @@ from medmost.domain import decisions, pairing
 from medmost.domain.kinds import Field, Owner, Style
 from medmost.domain.merge import merge
 from medmost.domain.reads.restores import compare_times, rewind_side
-from medmost.domain.record import ListedVersions, Observation, Pair, Side, SideState, epoch_ms
+from medmost.domain.record import ListedVersions, Observation, Side, SideState, epoch_ms
 from medmost.domain.states import Presence
 from support.memory.records import START
+from support.pair_fields import pair_with
 from support.restored_pairs import KIND, STORED, in_sync, outcome
 
 
@@ -121,7 +122,7 @@ def test_copy_is_recreated_only_for_an_update_without_obstacles() -> None:
 
 
 def test_disputed_pair_without_records_is_closed() -> None:
-    pair = Pair(id=1, kind="visit", gosuslugi=SideState(ref="r", presence=Presence.GONE), disputed=True)
+    pair = pair_with(id=1, kind="visit", gosuslugi=SideState(ref="r", presence=Presence.GONE), disputed=True)
     assert merge(pair, KIND).finished
 
 

@@ -13,9 +13,10 @@ from msgspec.structs import replace
 from medmost.domain import decisions
 from medmost.domain.kinds import Field, Kind, Style
 from medmost.domain.merge import merge
+from medmost.domain.pair import Pair
 from medmost.domain.reads.restores import rewind_side
 from medmost.domain.reasons import standing_cause
-from medmost.domain.record import Pair, Side, SideState
+from medmost.domain.record import Side, SideState
 from medmost.domain.requests.current_status import (
     Histories,
     is_in_sync,
@@ -196,7 +197,7 @@ def test_status_is_repeated_only_after_a_change() -> None:
 def test_row_that_an_operator_left_is_not_sent_again() -> None:
     pair = pair_of("2@1#a", "2@1<a 3@5#x", is_changed=False)
     assert writes(pair) == {"gosuslugi": "2 3"}
-    pair.row_channels = sent("3@5", "exchange")
+    pair.request.row_channels = sent("3@5", "exchange")
     assert writes(pair) == {}
 
 
@@ -206,7 +207,7 @@ def test_authoritative_portal_gets_no_status() -> None:
 
 def test_replaced_cancellation_has_a_task() -> None:
     pair = pair_of("2@1#a 9@6#b", "2@1<a 3@5#x")
-    pair.has_replaced_cancellation = merge(pair, KIND).replaces_cancellation
+    pair.request.has_replaced_cancellation = merge(pair, KIND).replaces_cancellation
     assert standing_cause(pair) == "replaced_cancellation"
 
 

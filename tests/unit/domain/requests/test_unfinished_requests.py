@@ -3,12 +3,15 @@
 import pytest
 
 from medmost.domain.merge import merge
+from medmost.domain.pair import Pair
 from medmost.domain.reasons import CLINIC_FILE, UNLINKED_REQUEST, standing_cause
-from medmost.domain.record import Pair, Side, SideState
+from medmost.domain.record import Side, SideState
+from medmost.domain.requests.pair_part import Applicant
 from medmost.domain.requests.progress import has_applicants_files, is_unfinished, merge_files
 from medmost.domain.states import Presence
 from medmost.domain.summaries import summary_of
 from support.memory.app import mappings
+from support.pair_fields import pair_with
 
 FORM, NEW_FORM, STAMPED = ({"name": "form.pdf", "size": size} for size in (1, 2, 3))
 UNSIZED = FORM | {"size": None}
@@ -84,7 +87,7 @@ def test_merge_keeps_the_clinics_file(clinic, written) -> None:
 
 
 def test_unnamed_applicant_has_a_task_once_the_clinic_has_the_request() -> None:
-    pair = Pair(id=1, kind="request", gosuslugi=side(2), has_unnamed_applicant=True)
+    pair = pair_with(id=1, kind="request", gosuslugi=side(2), applicant=Applicant.OMITTED_UNVERIFIED)
     assert standing_cause(pair) is None
     pair.emias = side(2)
     assert standing_cause(pair) == "unnamed_applicant"

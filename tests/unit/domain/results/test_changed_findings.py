@@ -2,9 +2,9 @@
 
 import pytest
 
-from medmost.domain.record import SharedNotes
 from medmost.domain.results.corrections import corrected_fields
 from medmost.domain.results.findings import changed_defects, has_new_hidden_note
+from medmost.domain.results.pair_part import SharedNotes
 from support.memory.app import mappings
 
 ROW = {"name": "Глюкоза", "value": "4.1"}

@@ -6,9 +6,10 @@ import pytest
 from msgspec.structs import replace
 
 from medmost.domain.consents.consent_dates import without_dates
+from medmost.domain.pair import Pair, Rejection
 from medmost.domain.pairing import record_pending_write
 from medmost.domain.preparations import is_passive_immunization
-from medmost.domain.record import Change, Correction, Findings, Pair, Rejection, Shown, Side, SideState
+from medmost.domain.record import Side, SideState
 from medmost.domain.results import corrections, marks
 from medmost.domain.results.findings import (
     Statement,
@@ -18,8 +19,10 @@ from medmost.domain.results.findings import (
     line_digests,
     only_adds_details,
 )
+from medmost.domain.results.pair_part import Change, Correction, Findings, Shown
 from medmost.domain.states import Presence
 from support.memory.app import mappings
+from support.pair_fields import pair_with
 
 RESULT = mappings()["result"].kind
 AT = datetime(2026, 12, 1, 9, tzinfo=UTC)
@@ -39,7 +42,7 @@ def result(*rows, conclusion=None, status="final"):
 
 def delivered(**flags):
     source = SideState(presence=Presence.HERE, current=result(), baseline=result())
-    return Pair(id=1, kind="result", emias=source, gosuslugi=SideState(presence=Presence.HERE), **flags)
+    return pair_with(id=1, kind="result", emias=source, gosuslugi=SideState(presence=Presence.HERE), **flags)
 
 
 @pytest.mark.parametrize(
@@ -162,7 +165,9 @@ def test_undelivered_correction_keeps_its_date_until_the_findings_change_again(r
 
 def test_new_mark_gets_another_date_if_the_findings_change_before_its_delivery():
     pair = delivered(shown=Shown(findings("a")))
-    pair.correction = corrections.correction_for(pair, result(), Statement(findings("b")), AT.replace(day=2))
+    pair.result.correction = corrections.correction_for(
+        pair, result(), Statement(findings("b")), AT.replace(day=2)
+    )
     assert corrections.correction_for(pair, result(), Statement(findings("c")), AT).line == CORRECTED
 
 

@@ -6,7 +6,7 @@ import msgspec
 import pytest
 
 from medmost.domain.errors import Fatal
-from medmost.domain.record import Pair
+from medmost.domain.pair import Pair
 from medmost.mapping.compiler import KindMapping
 from medmost.store.records import compression, pairs
 from medmost.store.transaction import Transaction

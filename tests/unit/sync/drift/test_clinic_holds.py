@@ -6,7 +6,8 @@ from unittest.mock import Mock
 
 import pytest
 
-from medmost.domain.record import FieldKey, Side
+from medmost.domain.reads.pair_part import FieldKey
+from medmost.domain.record import Side
 from medmost.features.daily_work.notifications import notifier
 from medmost.features.daily_work.notifications.forwarding import forward_events
 from medmost.features.daily_work.status.collect import drift_status

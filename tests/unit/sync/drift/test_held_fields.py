@@ -10,7 +10,9 @@ import msgspec
 import pytest
 
 from medmost.domain.merge import PlannedWrite
-from medmost.domain.record import FieldKey, Observation, Pair, Problem, Reading, Sent, Side
+from medmost.domain.pair import Pair
+from medmost.domain.reads.pair_part import FieldKey
+from medmost.domain.record import Observation, Problem, Reading, Sent, Side
 from medmost.domain.states import Missing
 from medmost.mapping.drift.classify import SchemaChange
 from medmost.store.controls import drift

@@ -4,7 +4,8 @@ from pathlib import Path
 
 import pytest
 
-from medmost.domain.record import Pair, Side
+from medmost.domain.pair import Pair
+from medmost.domain.record import Side
 from medmost.domain.states import Hold
 from medmost.sync.pairs import replan
 from support.memory.app import memory_env

@@ -10,9 +10,10 @@ import pytest
 
 from medmost.domain.errors import Transient
 from medmost.domain.merge import merge
+from medmost.domain.pair import Pair
 from medmost.domain.patients.reassignment import detach_record
 from medmost.domain.reads.read_purposes import ReadPurpose
-from medmost.domain.record import BOTH, Observation, Pair, Reading, Side
+from medmost.domain.record import BOTH, Observation, Reading, Side
 from medmost.store import rollback, settings
 from medmost.store.controls import safety_stops
 from medmost.store.records.consents.links import patient_index

@@ -6,9 +6,9 @@ import msgspec
 import pytest
 
 from medmost.domain.consents.consent import Suspension
+from medmost.domain.pair import Pair
 from medmost.domain.patients.identity import person_of
 from medmost.domain.reasons import review_reason
-from medmost.domain.record import Pair
 from medmost.domain.states import Hold, PairState
 from medmost.store import settings
 from medmost.store.channels import policy_checks
@@ -32,6 +32,7 @@ from medmost.sync.matching.link_extension import (
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.sync.pairs.working_set import WorkingSet
 from support.engine.pairs import ANNA, BORIS, example, here, pair, state, work
+from support.pair_fields import pair_with
 from support.stored_links import all_links
 
 __all__ = ["state", "work"]  # fixtures
@@ -87,7 +88,7 @@ def linked(work: UnitOfWork, number: str) -> bool:
 
 
 def suggested_predecessor(work: UnitOfWork, id_: int) -> int | None:
-    return row(work, id_).pair.may_follow
+    return row(work, id_).pair.ownership.may_follow
 
 
 # ---------------------------------------------------------------- automatic matching
@@ -487,7 +488,7 @@ def test_link_that_moved_to_a_number_covers_it_unless_suspended(
 
 @pytest.mark.parametrize(("hold", "reason"), [(None, "disputed"), (Hold.SURPLUS, Hold.SURPLUS)])
 def test_hold_takes_precedence_over_a_dispute(hold: Hold | None, reason: str) -> None:
-    assert review_reason(Pair(id=1, kind="result", disputed=True, holds={hold} - {None})) == reason
+    assert review_reason(pair_with(id=1, kind="result", disputed=True, holds={hold} - {None})) == reason
 
 
 @pytest.mark.parametrize(

@@ -67,4 +67,4 @@ def test_only_an_upcoming_visit_with_fer_has_a_lost_booking(bench, channel, star
     bench.context.mappings.update(with_channels(bench.context.mappings, {"visit": channel}))
     fields = bench.users.new_fields("visit", NUMBER)
     bench.clock.at = starts_at(bench.context.kind("visit"), fields) - starts_in
-    assert bool(receive_orphan(bench, "visit", Side.EMIAS, fields).lost_booking_until) == is_lost
+    assert bool(receive_orphan(bench, "visit", Side.EMIAS, fields).booking.lost_booking_until) == is_lost

@@ -6,6 +6,7 @@ import pytest
 
 from medmost.domain.kinds import Field, Kind
 from medmost.domain.merge import WHOLE_RECORD, merge
+from medmost.domain.pair import Pair, Rejection
 from medmost.domain.patients.reassignment import (
     detach_record,
     end_quarantine,
@@ -13,8 +14,9 @@ from medmost.domain.patients.reassignment import (
     same_key_except_patient,
     side_to_delete,
 )
-from medmost.domain.record import Pair, Rejection, Side, SideState
+from medmost.domain.record import Side, SideState
 from medmost.domain.states import Hold
+from support.pair_fields import pair_with
 
 
 def kind(source: Side | None = None) -> Kind:
@@ -38,7 +40,7 @@ def side(ref: str, text: str = "a", **more: Any) -> SideState:
 
 
 def pair(text: str = "a", **more: Any) -> Pair:
-    return Pair(id=1, kind="thing", gosuslugi=side("g1", text), emias=side("e1"), **more)
+    return pair_with(id=1, kind="thing", gosuslugi=side("g1", text), emias=side("e1"), **more)
 
 
 def writes(stored_pair: Pair, of: Kind) -> dict[Side, str]:

@@ -146,7 +146,7 @@ def test_visit_requested_by_patient_is_sent_without_link(bench: Bench) -> None:
 @pytest.mark.parametrize(("seconds", "reasons"), [(10.0, [WaitReason.UNDO]), (1e6, []), (-10.0, [])])
 def test_decision_is_sent_after_undo_period(due: Bench, seconds: float, reasons: list[WaitReason]) -> None:
     """A deadline far in the future dates from before the clock was set back."""
-    edit_pair(due, lambda row: setattr(row.pair, "undo_until", due.clock.at + seconds))
+    edit_pair(due, lambda row: setattr(row.pair.delivery, "undo_until", due.clock.at + seconds))
     assert (len(claims(due)), waits(due)) == (not reasons, reasons)
 
 
@@ -376,7 +376,7 @@ def test_lost_create_is_retried_only_while_still_needed(bench: Bench, meanwhile:
     elif meanwhile == "pair held":
         edit_pair(bench, lambda row: row.pair.holds.add(Hold.QUARANTINED))
     elif meanwhile == "disputed":
-        edit_pair(bench, lambda row: setattr(row.pair, "disputed", True))
+        edit_pair(bench, lambda row: setattr(row.pair.ownership, "disputed", True))
     bench.poll_both("visit")
     bench.clock.at += 60.0
     (claimed,) = claims(bench)
@@ -631,7 +631,8 @@ def test_new_history_rows_record_their_channel(bench: Bench, row_exists: bool, e
         len(bench.database.write_sync(lambda tx: claim(tx, bench.context, Side.GOSUSLUGI, 1)).requests) == 1
     )
     assert (
-        list(bench.row.pair.row_channels.values()) == [bench.context.kind("request").channel] * expected_count
+        list(bench.row.pair.request.row_channels.values())
+        == [bench.context.kind("request").channel] * expected_count
     )
 
 
@@ -639,4 +640,4 @@ def test_rows_sent_to_emias_need_no_channel(bench: Bench) -> None:
     newer = bench.users.with_row(Side.GOSUSLUGI, request(bench), 4)
     bench.receive(Observation(side=Side.GOSUSLUGI, kind="request", ref="g", version=2, doc=newer))
     assert [claimed.op for claimed in claims(bench)] == ["put"]
-    assert bench.row.pair.row_channels == {}
+    assert bench.row.pair.request.row_channels == {}

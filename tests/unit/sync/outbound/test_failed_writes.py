@@ -72,7 +72,7 @@ async def test_explanation_is_stored_until_the_delivery_ends(tmp_path: Path, for
             await env.synchronize()
             assert await env.states("visit") == {"level": 1}
         rows = await env.database.read(lambda tx: pairs.by_ids(tx, env.context.cipher, [pair]))
-        assert rows[pair].pair.failures == {}
+        assert rows[pair].pair.delivery.failures == {}
 
 
 def test_text_is_not_stored_if_the_consent_ends_during_the_write(tmp_path: Path) -> None:
@@ -85,7 +85,7 @@ def test_text_is_not_stored_if_the_consent_ends_during_the_write(tmp_path: Path)
         error = explained(Transient("MM-SYS-DOWN", "500", "500"), "exception", TEXT)
         bench.results.append(Outcome(request=request, result=SendResult.WAIT, error=error))
         bench.commit_results()
-        assert bench.row.pair.failures == {"gosuslugi": "exception"}
+        assert bench.row.pair.delivery.failures == {"gosuslugi": "exception"}
 
 
 def test_text_is_not_stored_for_a_retraction(tmp_path: Path) -> None:
@@ -103,4 +103,4 @@ def test_text_is_not_stored_for_a_retraction(tmp_path: Path) -> None:
         error = explained(Transient("MM-SYS-DOWN", "500", "500"), "exception", TEXT)
         bench.results.append(Outcome(request=request, result=SendResult.WAIT, error=error))
         bench.commit_results()
-        assert bench.row.pair.failures == {"gosuslugi": "exception"}
+        assert bench.row.pair.delivery.failures == {"gosuslugi": "exception"}

@@ -16,7 +16,7 @@ def is_taken_as_new(
 ) -> bool:
     sent = SimpleNamespace(op="put", expected=expected, fields={"status": "cancelled"})
     state = SimpleNamespace(ref="1", version=VERSION, sent=sent, current={"status": "booked"})
-    pair = SimpleNamespace(side=lambda _: state, replaced=())
+    pair = SimpleNamespace(side=lambda _: state, reads=SimpleNamespace(replaced=()))
     usual = {"ref": "1", "version": VERSION, "may_be_revised": True, "read_back": False, "gone": False}
     observed = SimpleNamespace(
         observation=SimpleNamespace(**usual | differences), reading=SimpleNamespace(fields={"status": status})

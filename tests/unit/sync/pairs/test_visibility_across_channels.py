@@ -8,8 +8,9 @@ from typing import Any
 
 import pytest
 
+from medmost.domain.reads.pair_part import Suspicion
 from medmost.domain.reads.rereads import UNKNOWN
-from medmost.domain.record import Side, Suspicion
+from medmost.domain.record import Side
 from medmost.domain.safety_stops import ChangeType
 from medmost.features.citizens.citizen.reports_service import decide_report
 from medmost.features.citizens.citizen.schemas import DecideReport
@@ -237,7 +238,9 @@ async def change_pair(env: MemoryEnv, change: Callable[[UnitOfWork, PairRow], No
 async def test_deletion_withholds_no_file_while_it_is_suspected_or_stopped(tmp_path: Path) -> None:
     def suspect(work: UnitOfWork, row: PairRow) -> None:
         times = dict.fromkeys(("read_at", "due_at", "opened_at"), work.now)
-        row.pair.suspicion = Suspicion(version=1, digest=UNKNOWN, stated_seconds=60, is_listed=True, **times)
+        row.pair.reads.suspicion = Suspicion(
+            version=1, digest=UNKNOWN, stated_seconds=60, is_listed=True, **times
+        )
 
     async with delivered("remd-186", tmp_path) as channel:
         env = channel.env

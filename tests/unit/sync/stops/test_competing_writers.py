@@ -2,7 +2,8 @@
 
 from medmost.domain.kinds import Kind
 from medmost.domain.merge import PlannedWrite
-from medmost.domain.record import Pair, Side
+from medmost.domain.pair import Pair
+from medmost.domain.record import Side
 from medmost.mapping import load_mappings
 from medmost.sync.stops.ping_pong import detect_ping_pong
 

@@ -6,8 +6,9 @@ from typing import Any
 
 import pytest
 
+from medmost.domain.pair import Pair
 from medmost.domain.patients.reassignment import has_other_patients_copy
-from medmost.domain.record import Pair, Side, SideState
+from medmost.domain.record import Side, SideState
 from medmost.domain.states import Hold, Presence
 from support.memory.app import ManualClock, mappings, memory_env
 from support.memory.clinic import ANNA, FIRST, SECOND, THIRD, ZOYA, Clinic

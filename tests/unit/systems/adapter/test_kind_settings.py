@@ -12,7 +12,8 @@ from contract.system_harness import connected
 from medmost.config.system_files import kind_folders
 from medmost.domain.errors import Fatal, Refused, Transient
 from medmost.domain.merge import merge
-from medmost.domain.record import Observation, Pair, Side, SideState
+from medmost.domain.pair import Pair
+from medmost.domain.record import Observation, Side, SideState
 from medmost.domain.states import Presence
 from medmost.features.setup.connect.trace import Tracer
 from medmost.mapping import load_mappings

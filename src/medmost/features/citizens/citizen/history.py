@@ -6,8 +6,9 @@ from typing import Final
 import msgspec
 
 from medmost.domain.kinds import Kind
+from medmost.domain.pair import Pair
 from medmost.domain.reasons import NO_FIRST_COPY, Reason, reasons_of
-from medmost.domain.record import POLICY, Fields, Pair, Side
+from medmost.domain.record import POLICY, Fields, Side
 from medmost.domain.results.canceled_results import as_shown, is_canceled_result
 from medmost.domain.rollout.stages import Stage
 from medmost.domain.states import DocumentState, PairState, Presence
@@ -222,7 +223,7 @@ def describe(
         is_held = Reason.CORRECTION_HELD in reasons_of(row.pair)
         has_marks = not (is_held or is_canceled_result(kind, fields))
         statement = context.marks(kind).statement(row.pair.emias.doc) if has_marks else None
-        correction = row.pair.correction.line if row.pair.correction and has_marks else ""
+        correction = row.pair.result.correction.line if row.pair.result.correction and has_marks else ""
         records.append(
             SentRecord(
                 id=row.pair.id,

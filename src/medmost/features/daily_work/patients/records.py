@@ -142,7 +142,7 @@ def _delivery_cause(
     code = _BY_CITIZEN_STATE.get(state, state)
     if delivery is None:
         return explanation(code, row.observed_at.get("emias"))
-    is_failing = delivery.side in row.pair.failures and status.systems[delivery.side].reachable
+    is_failing = delivery.side in row.pair.delivery.failures and status.systems[delivery.side].reachable
     if delivery.is_failed:
         code = "dead"
     elif delivery.reason == WaitReason.DEFAULTS:

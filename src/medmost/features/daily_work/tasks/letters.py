@@ -276,7 +276,7 @@ def _registry_entries(tx: Transaction, app: App, pair: int, lang: Lang) -> str:
         (item.contents.emdr_id, item.uid, organization_and_patient(item.contents.file)[0])
         for item in registered_versions(tx, app.context, row)
     ]
-    if copy := row.pair.erased_copy:
+    if copy := row.pair.ownership.erased_copy:
         entries = [(number, uid, copy.clinic) for number, uid in copy.documents]
     return "\n".join(line.format(number=number or "–", uid=uid, oid=oid) for number, uid, oid in entries)
 

@@ -5,9 +5,10 @@ from functools import partial
 from typing import Final, NamedTuple
 
 from medmost.app import App
+from medmost.domain.pair import Pair
 from medmost.domain.placeholders import HELD
 from medmost.domain.reasons import RESTRICTING, reasons_of
-from medmost.domain.record import Doc, Pair, Reading, Side
+from medmost.domain.record import Doc, Reading, Side
 from medmost.domain.results.marks import RESULT
 from medmost.domain.states import DocumentState
 from medmost.features.federal.documents.cda.parse import organization_and_patient

@@ -10,10 +10,11 @@ from collections.abc import Collection, Mapping, Sequence
 from copy import deepcopy
 
 from medmost.domain.kinds import Kind
+from medmost.domain.pair import Pair
 from medmost.domain.placeholders import is_unreadable
 from medmost.domain.reads.restores import has_gone_back
 from medmost.domain.reasons import HOLDS, WRONG_COPY, Reason, reasons_of
-from medmost.domain.record import BOTH, Observation, Pair, Side
+from medmost.domain.record import BOTH, Observation, Side
 from medmost.domain.retractions import plan_retractions, was_synchronized
 from medmost.domain.states import PairState, Presence
 from medmost.domain.summaries import apply_summary, filled_details, summary_of
@@ -282,9 +283,9 @@ def _classify(work: WorkingSet, copy: MappedObservation, source: MappedObservati
             summary_of_read(work.context, pair, record, is_reworded=is_reworded) if record.reading else None
         )
         apply_summary(pair.side(record.observation.side), record.observation, record.reading, summary)
-    if row is not None and source is not None and pair.keeps_copy:
-        is_same = source.reading is not None and sentence_digests(source.reading) == pair.sentences
-        pair.keeps_copy = is_same and source.observation.version == row.pair.emias.version
+    if row is not None and source is not None and pair.result.keeps_copy:
+        is_same = source.reading is not None and sentence_digests(source.reading) == pair.result.sentences
+        pair.result.keeps_copy = is_same and source.observation.version == row.pair.emias.version
     owner = None if source is None else source.patient_index
     if (
         was_synchronized(pair)

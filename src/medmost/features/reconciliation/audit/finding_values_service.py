@@ -7,7 +7,8 @@ import msgspec
 
 from medmost.app import App
 from medmost.domain.errors import Fatal
-from medmost.domain.record import BOTH, POLICY, Fields, Pair, Side
+from medmost.domain.pair import Pair
+from medmost.domain.record import BOTH, POLICY, Fields, Side
 from medmost.domain.states import View
 from medmost.features.common.service import coded_value_labels, field_title
 from medmost.features.reconciliation.audit.schemas import AuditFinding

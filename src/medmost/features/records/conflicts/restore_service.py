@@ -6,7 +6,8 @@ from medmost.app import App
 from medmost.domain import decisions
 from medmost.domain.errors import Fatal
 from medmost.domain.kinds import Field, Style
-from medmost.domain.record import BOTH, Pair, Side
+from medmost.domain.pair import Pair
+from medmost.domain.record import BOTH, Side
 from medmost.domain.states import Presence
 from medmost.domain.values.normalize import same_ignoring_case_and_spaces
 from medmost.features.common.service import deliver

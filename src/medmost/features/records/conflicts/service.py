@@ -260,8 +260,8 @@ def decide(tx: Transaction, app: App, request: ResolveConflict, *, bulk: int | N
     if how == "value":
         verdict["value"] = chosen
     if request.undo and (seconds := min(app.config.console.undo_seconds, decisions.MAX_UNDO_SECONDS)):
-        row.pair.undo_until = work.now + seconds
-        verdict |= {"until": row.pair.undo_until, "before": b64encode(snapshot).decode()}
+        row.pair.delivery.undo_until = work.now + seconds
+        verdict |= {"until": row.pair.delivery.undo_until, "before": b64encode(snapshot).decode()}
     conflicts.resolve(tx, app.context.cipher, conflict, by=request.actor, at=work.now, verdict=verdict)
     work.open_conflicts.get(conflict.pair, {}).pop(conflict.field, None)
     replan(work, row)

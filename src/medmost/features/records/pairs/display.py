@@ -4,8 +4,9 @@ from collections.abc import Sequence
 from typing import Final
 
 from medmost.app import App
+from medmost.domain.pair import Pair
 from medmost.domain.reasons import Reason, reasons_of
-from medmost.domain.record import Pair, Side
+from medmost.domain.record import Side
 from medmost.domain.states import DeliveryState, PairState, Presence
 from medmost.domain.visibility import has_delivered_source, shows_wrong_copy
 from medmost.domain.wait_reasons import WaitReason, explain
@@ -105,7 +106,7 @@ class _Sending:
             return "stage"
         if not self._is_reachable[Side(delivery.side)] or delivery.reason == WaitReason.UNREACHABLE:
             return "outage"
-        if delivery.is_failed or delivery.side in pair.failures or delivery.reason.startswith("MM-"):
+        if delivery.is_failed or delivery.side in pair.delivery.failures or delivery.reason.startswith("MM-"):
             return "failing"
         return "waiting" if delivery.reason else "queued"
 

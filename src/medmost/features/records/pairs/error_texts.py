@@ -8,8 +8,9 @@ import re
 from typing import Final
 
 from medmost.app import TEMPLATES_DIR, App
+from medmost.domain.pair import Pair, Rejection, bare_code
 from medmost.domain.reasons import rejection_of
-from medmost.domain.record import Pair, Rejection, Side, bare_code
+from medmost.domain.record import Side
 from medmost.domain.states import View
 from medmost.features.federal.documents.remd.error_table import advice_in
 from medmost.logging import mask
@@ -54,7 +55,7 @@ def impersonal_rejection(app: App, pair: Pair) -> str | None:
 
 def declined_text(pair: Pair, values: bool) -> str | None:
     """Return the last rejection of a citizen's request."""
-    declined = pair.declined
+    declined = pair.booking.declined
     if declined is None:
         return None
     if _reveal(pair, values):
@@ -64,7 +65,7 @@ def declined_text(pair: Pair, values: bool) -> str | None:
 
 def failure_text(pair: Pair, side: str, values: bool) -> str | None:
     """Return the last response to a delivery that is being retried."""
-    text = pair.failures.get(side)
+    text = pair.delivery.failures.get(side)
     return text if text is None or _reveal(pair, values) else _code(text)
 
 

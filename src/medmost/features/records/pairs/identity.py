@@ -36,7 +36,7 @@ def describe_identity(work: WorkingSet, row: PairRow, records: Sequence[MappedOb
         pair=pair.id,
         people=people,
         differing=differing,
-        entered_at=pair.filing.latest / 1000 if pair.filing else None,
+        entered_at=pair.ownership.filing.latest / 1000 if pair.ownership.filing else None,
         can_accept=releases.can_accept(pair),
         can_merge=not quarantined and bool(similar_holders(work, row)),
         seen=work.context.cipher.blind("identity review", repr((reason and reason.value, people))).hex(),
@@ -86,7 +86,7 @@ def _incoming(work: WorkingSet, row: PairRow, records: Sequence[MappedObservatio
 def _holders(work: WorkingSet, row: PairRow) -> Iterator[ShownPerson]:
     """Yield the timeline of the number in the system in which the record was entered."""
     history = work.numbers.history(row.patient_index)
-    side = (row.pair.filing or INHERITED).side
+    side = (row.pair.ownership.filing or INHERITED).side
     for item in sorted(
         [item for item in history if item.side is side] or history, key=lambda item: item.start
     ):

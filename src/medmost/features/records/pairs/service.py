@@ -10,9 +10,10 @@ from msgspec import UNSET, structs
 from medmost.app import App
 from medmost.domain.errors import Fatal
 from medmost.domain.kinds import Kind, Style
+from medmost.domain.pair import Pair
 from medmost.domain.patients.insurance import DIFFERENCES
 from medmost.domain.reasons import Reason, reasons_of, review_reason, review_reasons
-from medmost.domain.record import BOTH, POLICY, Pair, Problem, Side, SideState
+from medmost.domain.record import BOTH, POLICY, Problem, Side, SideState
 from medmost.domain.requests import history
 from medmost.domain.states import DeliveryState, PairState, View
 from medmost.domain.visibility import is_never_sent, opens_no_task
@@ -319,7 +320,7 @@ def _history(pair: Pair, kind: Kind) -> list[SentRow]:
         for row in history.merge_rows(gosuslugi_rows, emias_rows):
             # A row with an origin ID was written through the exchange channel.
             default_channel = EXCHANGE if row in gosuslugi_rows and row.get("origin") else ""
-            channel = pair.row_channels.get(history.row_identifier(row), default_channel)
+            channel = pair.request.row_channels.get(history.row_identifier(row), default_channel)
             rows.append(SentRow(str(row.get("title") or row["status_id"]), str(row["at"]), channel))
     return rows
 

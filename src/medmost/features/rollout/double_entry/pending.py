@@ -10,7 +10,8 @@ from medmost.domain.appointments.table import Action, Flow, Phase
 from medmost.domain.appointments.values import assess
 from medmost.domain.horizon import starts_at
 from medmost.domain.kinds import DOUBLE_ENTRY_KINDS
-from medmost.domain.record import Fields, Pair, Side
+from medmost.domain.pair import Pair
+from medmost.domain.record import Fields, Side
 from medmost.domain.rollout.double_entry import organization
 from medmost.features.rollout.double_entry import store
 from medmost.features.rollout.double_entry.schemas import PendingAction, PortalValue

@@ -5,7 +5,8 @@ from collections.abc import Mapping as Mapped
 from dataclasses import replace
 
 from medmost.domain.merge import MergeResult
-from medmost.domain.record import BOTH, Pair
+from medmost.domain.pair import Pair
+from medmost.domain.record import BOTH
 from medmost.features.rollout.mappings.schemas import ChangedRecord, KindDifference
 from medmost.logging import mask
 from medmost.mapping.compiler import KindMapping

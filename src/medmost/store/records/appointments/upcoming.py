@@ -9,8 +9,8 @@ from typing import NamedTuple
 
 from medmost.domain.horizon import DAY_SECONDS
 from medmost.domain.kinds import Kind
+from medmost.domain.pair import Pair
 from medmost.domain.reads.rereads import latest_start
-from medmost.domain.record import Pair
 from medmost.domain.states import Presence
 from medmost.store.transaction import Transaction
 

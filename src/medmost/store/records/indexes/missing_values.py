@@ -3,7 +3,8 @@
 from collections.abc import Sequence
 from typing import Final, NamedTuple
 
-from medmost.domain.record import FieldKey, Side
+from medmost.domain.reads.pair_part import FieldKey
+from medmost.domain.record import Side
 from medmost.domain.states import ABSENT, Missing
 from medmost.store.rows import put
 from medmost.store.transaction import Transaction, query_in

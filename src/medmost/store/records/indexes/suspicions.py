@@ -19,7 +19,7 @@ class Entry(NamedTuple):
 
 def index(tx: Transaction, rows: Iterable[PairRow]) -> None:
     """Update the index before pairs are saved. Unchanged suspicions cost no statement."""
-    changed = [row for row in rows if row.pair.suspicion != row.indexed_suspicion]
+    changed = [row for row in rows if row.pair.reads.suspicion != row.indexed_suspicion]
     if not changed:
         return
     delete(tx, [row.pair.id for row in changed])
@@ -33,12 +33,12 @@ def index(tx: Transaction, rows: Iterable[PairRow]) -> None:
             int(suspicion.is_listed),
         )
         for row in changed
-        if (suspicion := row.pair.suspicion) is not None
+        if (suspicion := row.pair.reads.suspicion) is not None
     ]
     if values:
         tx.executemany(f"INSERT INTO pair_suspicion ({_COLUMNS}) VALUES (?,?,?,?,?,?)", values)
     for row in changed:
-        row.indexed_suspicion = row.pair.suspicion
+        row.indexed_suspicion = row.pair.reads.suspicion
 
 
 def delete(tx: Transaction, ids: Sequence[int]) -> None:

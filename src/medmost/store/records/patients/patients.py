@@ -8,7 +8,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import Literal
 
 from medmost.crypto.cipher import Cipher
-from medmost.domain.record import Pair
+from medmost.domain.pair import Pair
 from medmost.store.rows import put
 from medmost.store.transaction import Deferred, Transaction, lock_exclusive, lock_keys, query_in
 

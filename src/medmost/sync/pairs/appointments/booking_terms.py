@@ -17,7 +17,8 @@ from medmost.domain.appointments.bookable import (
     terms_of,
 )
 from medmost.domain.horizon import parse_time
-from medmost.domain.record import Fields, Pair
+from medmost.domain.pair import Pair
+from medmost.domain.record import Fields
 from medmost.domain.states import Presence
 from medmost.store.records import pairs
 from medmost.store.transaction import Transaction, query_in

@@ -5,7 +5,7 @@ citizen therefore sees the booking unchanged, whatever the clinic does with the 
 """
 
 from medmost.domain.horizon import DAY_SECONDS, starts_at
-from medmost.domain.record import Pair
+from medmost.domain.pair import Pair
 from medmost.store.records.reads import rechecks
 from medmost.sync.pairs.context import MappedObservation
 from medmost.sync.pairs.working_set import WorkingSet
@@ -27,12 +27,12 @@ def note_if_lost(work: WorkingSet, pair: Pair, record: MappedObservation) -> Non
 
 
 def extend(pair: Pair, until: float) -> None:
-    pair.lost_booking_until = max(pair.lost_booking_until, until)
+    pair.booking.lost_booking_until = max(pair.booking.lost_booking_until, until)
 
 
 def track(work: WorkingSet, pair: Pair) -> None:
     """End the flag if the visit has a booking again or its day has passed. Otherwise, schedule its end."""
-    if pair.lost_booking_until > work.now and pair.gosuslugi.ref is None:
-        rechecks.add(work.tx, pair.id, pair.lost_booking_until)
+    if pair.booking.lost_booking_until > work.now and pair.gosuslugi.ref is None:
+        rechecks.add(work.tx, pair.id, pair.booking.lost_booking_until)
     else:
-        pair.lost_booking_until = 0.0
+        pair.booking.lost_booking_until = 0.0

@@ -6,9 +6,10 @@ from medmost.domain.appointments.values import value_of
 from medmost.domain.consents.consent import Suspension
 from medmost.domain.horizon import starts_at
 from medmost.domain.kinds import Kind
+from medmost.domain.pair import Pair
 from medmost.domain.patients.identity import person_of, same_person
 from medmost.domain.reasons import BLOCKING, Reason
-from medmost.domain.record import Pair, Side
+from medmost.domain.record import Side
 from medmost.domain.retractions import was_synchronized
 from medmost.domain.states import Hold, Presence
 from medmost.domain.visibility import Visibility
@@ -55,7 +56,7 @@ def may_answer(work: WorkingSet, row: PairRow, visible: Visibility) -> bool:
 
 def is_other_visits_copy(orphan: Pair, visit: Pair) -> bool:
     """Return whether a restore has brought back this booking, and it belonged to another visit."""
-    return Hold.ORPHANED in orphan.holds and orphan.former_copy_of not in (None, visit.id)
+    return Hold.ORPHANED in orphan.holds and orphan.booking.former_copy_of not in (None, visit.id)
 
 
 def _keeps_out(work: WorkingSet, orphan: Pair, visit: PairRow) -> bool:
@@ -124,13 +125,13 @@ def note_new_booking(work: WorkingSet, pair: Pair, kind: Kind) -> None:
     """Mark a booking that was made in advance, and that had not started when the portal was last polled."""
     copy = pair.gosuslugi
     if pair.emias.presence != Presence.NEVER:
-        pair.is_new_booking = False  # if a restored clinic loses the visit, it is history
+        pair.booking.is_new_booking = False  # if a restored clinic loses the visit, it is history
         return
-    if pair.is_new_booking or copy.current is None:
+    if pair.booking.is_new_booking or copy.current is None:
         return
     start = starts_at(kind, copy.current) or 0
     if start <= work.now:
         polled_at = cursors.cycle_finish_times(work.tx).get((Side.GOSUSLUGI.value, kind.name)) or work.now
-        pair.is_new_booking = max(polled_at, (copy.modified_ms or 0) / 1000) < start
+        pair.booking.is_new_booking = max(polled_at, (copy.modified_ms or 0) / 1000) < start
     else:
-        pair.is_new_booking = (copy.modified_ms or 0) / 1000 < start
+        pair.booking.is_new_booking = (copy.modified_ms or 0) / 1000 < start

@@ -10,7 +10,8 @@ from typing import Final
 from medmost.domain.appointments.bookable import ORGANIZATION, SLOT
 from medmost.domain.kinds import Kind
 from medmost.domain.merge import MergeResult
-from medmost.domain.record import Fields, Pair, Side
+from medmost.domain.pair import Pair
+from medmost.domain.record import Fields, Side
 from medmost.domain.summaries import STATUS
 from medmost.store.channels import availability
 from medmost.store.records.pairs import PairRow

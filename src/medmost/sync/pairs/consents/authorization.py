@@ -17,9 +17,10 @@ from medmost.domain.consents.consent import (
     age_suspension,
     has_expired,
 )
+from medmost.domain.pair import Pair
 from medmost.domain.patients.identity import Person, compare_with_consenter, person_of, same_person
 from medmost.domain.reasons import Reason
-from medmost.domain.record import BOTH, Pair, Side
+from medmost.domain.record import BOTH, Side
 from medmost.domain.states import Presence
 from medmost.domain.visibility import Consent, Visibility, visibility
 from medmost.store.controls import safety_stops

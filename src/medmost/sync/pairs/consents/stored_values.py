@@ -9,7 +9,8 @@ from medmost.domain.appointments.table import Phase
 from medmost.domain.appointments.values import retained_baseline, value_of, writes_appointment
 from medmost.domain.horizon import DAY_SECONDS, starts_at
 from medmost.domain.kinds import Kind
-from medmost.domain.record import BOTH, Fields, Pair, Sent, Side
+from medmost.domain.pair import Pair
+from medmost.domain.record import BOTH, Fields, Sent, Side
 from medmost.domain.requests.progress import is_unfinished
 from medmost.domain.retractions import was_synchronized
 from medmost.domain.states import Hold, Presence
@@ -83,7 +84,13 @@ def has_values(pair: Pair) -> bool:
         state.has_doc or state.current or state.baseline or state.late_values for state in states
     )
     return has_fields or any(
-        (pair.pending_decisions, pair.rejection, pair.declined, pair.note, pair.failures)
+        (
+            pair.pending_decisions,
+            pair.rejection,
+            pair.booking.declined,
+            pair.booking.note,
+            pair.delivery.failures,
+        )
     )
 
 
@@ -104,7 +111,7 @@ def is_kept_for_task(work: WorkingSet, row: PairRow) -> bool:
 def _slots_of_unsent_deletion(work: WorkingSet, row: PairRow, kind: Kind) -> dict[Side, Fields]:
     """Return the agreed slots that are needed to send a citizen's deletion, if the clinic's visit returns."""
     slots = {}
-    for side in BOTH if row.pair.unsent_deletion else ():
+    for side in BOTH if row.pair.reads.unsent_deletion else ():
         baseline = row.pair.side(side).baseline or {}
         is_upcoming = (starts_at(kind, baseline) or 0) > work.now
         if baseline and (is_upcoming or not is_without_consent(work, row.patient_index)):
@@ -129,12 +136,12 @@ def _keep_only(work: WorkingSet, pair: Pair, slots: Mapping[Side, Fields | None]
     pair.review_fields = []
     pair.pending_decisions = {}
     pair.rejection = None
-    pair.declined = pair.note = None
-    pair.failures = {}
-    pair.has_replaced_cancellation = pair.has_unnamed_applicant = False
-    pair.unread_fields = ()
-    pair.has_unseen_note = pair.has_unserved_file = False
-    starts = [starts_at(kind, slot) or 0 for slot in (*slots.values(), pair.notice) if slot]
+    pair.booking.declined = pair.booking.note = None
+    pair.delivery.failures = {}
+    pair.request.end_tasks()
+    pair.drift.unread_fields = ()
+    pair.result.has_unseen_note = pair.result.has_unserved_file = False
+    starts = [starts_at(kind, slot) or 0 for slot in (*slots.values(), pair.booking.notice) if slot]
     if starts and max(starts) > work.now:  # a past slot is erased when its pending write ends
         rechecks.add(work.tx, pair.id, (max(starts) // DAY_SECONDS + 1) * DAY_SECONDS)
 

@@ -4,6 +4,8 @@ from collections.abc import Iterable, Mapping
 
 from msgspec.structs import replace
 
+from medmost.domain.organizations.pair_part import HiddenCause
+from medmost.domain.pair import Pair, bare_code
 from medmost.domain.reasons import (
     UNLINKED_REQUEST,
     Reason,
@@ -14,7 +16,7 @@ from medmost.domain.reasons import (
     review_reason,
     standing_cause,
 )
-from medmost.domain.record import BOTH, HiddenCause, Pair, bare_code
+from medmost.domain.record import BOTH
 from medmost.domain.states import PairState
 from medmost.domain.visibility import is_never_sent, shows_outdated_copy, shows_wrong_copy
 from medmost.i18n.field_errors import error_code
@@ -52,7 +54,7 @@ def index_causes(tx: Transaction, context: Context, rows: Iterable[PairRow], now
             kind = context.kind_for(pair)
             outdated = kind.personal and shows_outdated_copy(pair, kind, row.state, row.behind)
             since = now
-            if (hidden := pair.hidden_cause) and (hidden.cause, hidden.detail) == (cause, detail):
+            if (hidden := pair.first_copy.hidden_cause) and (hidden.cause, hidden.detail) == (cause, detail):
                 since = hidden.since
             listed.append(
                 PairCause(
@@ -61,8 +63,8 @@ def index_causes(tx: Transaction, context: Context, rows: Iterable[PairRow], now
             )
         elif row.was_listed or (row.stored is not None and row.stored.state in causes.STATES):
             ended[pair.id] = row
-        if pair.hidden_cause and not _is_only_hidden(row, pair.hidden_cause):
-            pair.hidden_cause = None
+        if pair.first_copy.hidden_cause and not _is_only_hidden(row, pair.first_copy.hidden_cause):
+            pair.first_copy.hidden_cause = None
         row.was_listed = exposed or standing_cause(pair) is not None
     if listed:
         causes.save(tx, listed)
@@ -101,18 +103,18 @@ def _is_rejected_version(context: Context, pair: Pair) -> bool:
 
 def _store_hidden_causes(tx: Transaction, rows: Mapping[int, PairRow]) -> None:
     """Copy the index entries that end only because a clinic was disconnected into their pairs."""
-    if ids := [id_ for id_, row in rows.items() if row.pair.awaits_clinic]:
+    if ids := [id_ for id_, row in rows.items() if row.pair.first_copy.awaits_clinic]:
         for id_, entry in causes.of_pairs(tx, ids).items():
             hidden = HiddenCause(entry.cause, entry.detail, entry.since)
             if _is_only_hidden(rows[id_], hidden):
-                rows[id_].pair.hidden_cause = hidden
+                rows[id_].pair.first_copy.hidden_cause = hidden
 
 
 def _is_only_hidden(row: PairRow, hidden: HiddenCause) -> bool:
     """Return whether a withheld pair would be listed with this cause if its clinic were connected."""
     if row.state != PairState.WITHHELD:
         return False
-    connected = replace(row.pair, awaits_clinic=False)
+    connected = replace(row.pair, first_copy=replace(row.pair.first_copy, awaits_clinic=False))
     cause = review_reason(connected) or blocked_state(connected, has_consent=True)
     return cause == hidden.cause and _detail(connected, hidden.cause) == hidden.detail
 

@@ -11,7 +11,8 @@ from weakref import WeakKeyDictionary
 from medmost.crypto.cipher import Cipher
 from medmost.domain.kinds import Kind
 from medmost.domain.merge import MergeResult, PlannedWrite
-from medmost.domain.record import UNKNOWN_PARENT, Pair, Side
+from medmost.domain.pair import Pair
+from medmost.domain.record import UNKNOWN_PARENT, Side
 from medmost.store.records.indexes import referenced_organizations
 from medmost.sync.pairs.context import MappedObservation
 from medmost.sync.pairs.working_set import WorkingSet

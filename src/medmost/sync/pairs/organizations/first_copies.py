@@ -2,8 +2,8 @@
 
 from collections.abc import Callable
 
+from medmost.domain.pair import Pair
 from medmost.domain.reasons import is_recalled
-from medmost.domain.record import Pair
 from medmost.domain.states import Presence
 from medmost.domain.summaries import is_cancelled
 from medmost.store.records.pairs import PairRow
@@ -43,16 +43,16 @@ def note_connection(work: WorkingSet, row: PairRow) -> None:
     pair = row.pair
     source = pair.emias
     is_read = source.current is not None or bool(source.problems)
-    pair.awaits_clinic = is_read and awaits_clinic(work, row)
-    if pair.awaits_clinic:
+    pair.first_copy.awaits_clinic = is_read and awaits_clinic(work, row)
+    if pair.first_copy.awaits_clinic:
         kind = work.context.declared_kind(pair.kind)
-        pair.was_held_back |= not kind.is_appointment and not is_cancelled(kind, source)
+        pair.first_copy.was_held_back |= not kind.is_appointment and not is_cancelled(kind, source)
     elif has_had_copy(pair):
-        pair.was_held_back = False
+        pair.first_copy.was_held_back = False
 
 
 def has_had_copy(pair: Pair) -> bool:
-    return pair.gosuslugi.presence != Presence.NEVER or pair.had_copy
+    return pair.gosuslugi.presence != Presence.NEVER or pair.first_copy.had_copy
 
 
 def replaces_copied_record(

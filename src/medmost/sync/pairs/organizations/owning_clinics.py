@@ -1,7 +1,7 @@
 """The clinic that keeps a record. Field guards and connections apply to each clinic separately."""
 
 from medmost.domain.kinds import Kind
-from medmost.domain.record import Pair
+from medmost.domain.pair import Pair
 from medmost.store.records.indexes.clinics import CLINIC_FIELD
 
 

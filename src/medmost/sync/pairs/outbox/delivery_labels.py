@@ -6,9 +6,10 @@ counts and holds only the deliveries with its trigger (rule: stops-hold-their-tr
 
 from medmost.domain.kinds import Kind
 from medmost.domain.merge import changed
+from medmost.domain.pair import Pair
 from medmost.domain.patients.reassignment import has_other_patients_copy
 from medmost.domain.reasons import FORBIDDING, Reason
-from medmost.domain.record import BOTH, Pair, Side
+from medmost.domain.record import BOTH, Side
 from medmost.domain.safety_stops import ChangeType
 from medmost.domain.states import DeliveryState, Hold, Presence
 from medmost.domain.traffic.priorities import URGENT_RANK
@@ -97,7 +98,7 @@ def _triggers(pair: Pair, kind: Kind, side: Side, plan: Plan) -> list[str]:
         return []
     if write.op == "create":
         restores_copy = target.incarnation > 0 and not (kind.is_appointment and side is Side.EMIAS)
-        is_moved_copy = pair.was_moved_in and side is Side.GOSUSLUGI
+        is_moved_copy = pair.ownership.was_moved_in and side is Side.GOSUSLUGI
         causes = ((side, restores_copy), (side.other, is_moved_copy))
         return [ChangeType.DELETES.at(system) for system, applies in causes if applies]
     # An edit of the target is reverted, but for an appointment this rejects a citizen's request.

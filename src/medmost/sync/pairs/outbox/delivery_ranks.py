@@ -1,7 +1,8 @@
 """Assign each delivery its place in the order of work (rule: order-of-work)."""
 
 from medmost.domain.horizon import DAY_SECONDS, starts_at
-from medmost.domain.record import Pair, Side
+from medmost.domain.pair import Pair
+from medmost.domain.record import Side
 from medmost.domain.states import Hold, Presence
 from medmost.domain.traffic.priorities import URGENT_RANK, history_rank
 from medmost.sync.pairs.context import Context

@@ -34,7 +34,7 @@ def holds_only_set_aside(work: WorkingSet, row: PairRow, plan: Plan) -> bool:
     is_ignored = bool(writes) and all(
         write.op == "put" and are_set_aside(work.context, pair.kind, write.fields) for write in writes
     )
-    if not is_ignored or plan.merged.conflicts or pair.suspicion or pair.retained:
+    if not is_ignored or plan.merged.conflicts or pair.reads.suspicion or pair.drift.retained:
         return False
     is_unconfirmed = any(pair.side(side).sent or pair.side(side).is_unread for side in BOTH)
     return not is_unconfirmed and is_held(work, row, plan)

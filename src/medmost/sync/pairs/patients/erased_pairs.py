@@ -23,7 +23,7 @@ def is_erased(work: WorkingSet, patient: bytes | None) -> bool:
 
 
 def outlasts_erasure(work: WorkingSet, row: PairRow) -> bool:
-    return row.pair.erased_copy is not None or is_erased(work, row.patient_index)
+    return row.pair.ownership.erased_copy is not None or is_erased(work, row.patient_index)
 
 
 def check_later(work: WorkingSet, row: PairRow) -> None:
@@ -39,7 +39,7 @@ def delete_if_finished(work: WorkingSet, row: PairRow) -> None:
     elif start > work.now:
         rechecks.add(work.tx, pair.id, (start // DAY_SECONDS + 1) * DAY_SECONDS)
     else:
-        if row.patient_index is not None and pair.erased_copy is None:
+        if row.patient_index is not None and pair.ownership.erased_copy is None:
             erasure.list_records(work.tx, work.context.cipher, row.patient_index, [pair.id])
         erasure.delete_pairs(work.tx, [pair.id])
         work.context.pending_pairs.pop([pair.id])

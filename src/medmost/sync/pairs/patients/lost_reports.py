@@ -81,9 +81,9 @@ def restore_erased(work: WorkingSet, row: PairRow, observation: Observation) -> 
     # The reporter may have a new number whose policy has not been read yet, so an operator decides.
     if state is None and holder is None and cipher.was_erased(row.patient_index):
         state = ReportState.OPEN
-    if state is None or row.pair.disputed:
+    if state is None or row.pair.ownership.disputed:
         return
-    row.pair.disputed = True
+    row.pair.ownership.disputed = True
     report = citizen_reports.by_id(work.tx, cipher, _add_without_text(work.tx, cipher, row, work.now))
     if report is not None and state is ReportState.CONFIRMED:
         citizen_reports.decide(work.tx, cipher, report, state=state, reply="", by="", at=work.now)

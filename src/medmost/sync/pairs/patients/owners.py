@@ -15,7 +15,7 @@ from medmost.sync.pairs.working_set import WorkingSet
 def owners_of(work: WorkingSet, row: PairRow) -> list[Person | None]:
     """Return everyone to whom a record may belong. The list is empty if its number has no history."""
     history = work.numbers.history(row.patient_index)
-    return candidates(row.pair.filing or INHERITED, history) if history else []
+    return candidates(row.pair.ownership.filing or INHERITED, history) if history else []
 
 
 def is_owner_unclear(work: WorkingSet, row: PairRow) -> bool:
@@ -72,7 +72,8 @@ def would_expose_records(work: WorkingSet, policy: PairRow) -> bool:
     """Return whether the planned write of a policy's number or identity could expose another's records."""
     pair = policy.pair
     kind = work.context.kind(POLICY)
-    for target, write in merge(replace(pair, owner_unclear=False), kind).writes.items():
+    unblocked = replace(pair, ownership=replace(pair.ownership, owner_unclear=False))
+    for target, write in merge(unblocked, kind).writes.items():
         if write.fields.keys().isdisjoint(ATTRIBUTES):
             continue
         number = work.context.patient_index(kind, (pair.side(target).current or {}) | write.fields)

@@ -3,7 +3,8 @@
 import re
 from typing import Final
 
-from medmost.domain.record import Doc, Pair, Side
+from medmost.domain.pair import Pair
+from medmost.domain.record import Doc, Side
 from medmost.mapping.preview import wire_at
 from medmost.sync.pairs.context import Context, MappedObservation
 from medmost.systems.adapter.paths import path_reader

@@ -4,8 +4,8 @@ from collections.abc import Collection
 from typing import Final
 
 from medmost.crypto.cipher import Cipher
+from medmost.domain.pair import Pair
 from medmost.domain.patients.identity import ATTRIBUTES
-from medmost.domain.record import Pair
 from medmost.store.channels import policy_checks
 from medmost.store.transaction import Transaction
 

@@ -2,7 +2,8 @@
 
 from typing import Final
 
-from medmost.domain.record import Doc, Fields, Pair, Side
+from medmost.domain.pair import Pair
+from medmost.domain.record import Doc, Fields, Side
 from medmost.domain.results.hiv_names import names_hiv
 from medmost.domain.results.marks import NOTE_NOT_SHOWN, RESULT, paragraphs_of, specimen_notes_in
 from medmost.domain.results.specimen_defects import with_defects_only

@@ -2,7 +2,8 @@
 
 from typing import Final
 
-from medmost.domain.record import Fields, Observation, Pair, Side
+from medmost.domain.pair import Pair
+from medmost.domain.record import Fields, Observation, Side
 from medmost.domain.results.corrections import keeps_wording
 from medmost.domain.states import DocumentState, Presence
 from medmost.mapping.doctor_marks import doctor_has_left
@@ -21,7 +22,7 @@ def record_doctor_change(work: WorkingSet, pair: Pair, previous: Fields | None) 
     if not work.context.declared_kind(pair.kind).sole_writer_sides:
         return
     if _snils_in(pair.emias.current) not in ("", _snils_in(previous)):
-        pair.doctor_changed_at = work.now
+        pair.result.doctor_changed_at = work.now
 
 
 def has_other_employment(pair: Pair, read: Observation) -> bool:
@@ -41,7 +42,7 @@ def compare_doctors(work: WorkingSet, row: PairRow) -> None:
         return
     is_accepted = (pair.emias.baseline or {}).get(_NAME, ...) == source.get(_NAME)
     is_renamed = source.get(_NAME) != copy.get(_NAME) and not is_accepted
-    if not (is_renamed or pair.doctor_changed_at):
+    if not (is_renamed or pair.result.doctor_changed_at):
         return
     versions = documents.of_pair(work.tx, work.context.cipher, pair.id)
     registered = [document for document in versions if document.state is DocumentState.REGISTERED]
@@ -49,8 +50,8 @@ def compare_doctors(work: WorkingSet, row: PairRow) -> None:
         return
     is_same_doctor = _digits(registered[-1].contents.doctor) == _snils_in(source)
     # A file from EMIAS can have another signer than its record names.
-    if is_same_doctor or registered[-1].made_at > pair.doctor_changed_at:
-        pair.doctor_changed_at = 0.0
+    if is_same_doctor or registered[-1].made_at > pair.result.doctor_changed_at:
+        pair.result.doctor_changed_at = 0.0
     if is_same_doctor and is_renamed:
         accept_wording(pair, [_NAME])
 

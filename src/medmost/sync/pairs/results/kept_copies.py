@@ -7,8 +7,9 @@ document that is signed but not sent stays for the same time, so that its doctor
 
 from msgspec.structs import replace
 
+from medmost.domain.pair import Pair
 from medmost.domain.pairing import undelivered_edits
-from medmost.domain.record import Fields, Pair, Reading, Side
+from medmost.domain.record import Fields, Reading, Side
 from medmost.domain.results.corrections import delivered_fields
 from medmost.domain.results.findings import digest
 from medmost.domain.results.hiv_names import sentence_key
@@ -26,7 +27,7 @@ from medmost.sync.pairs.working_set import WorkingSet
 
 
 def sentence_digests(reading: Reading) -> tuple[bytes, ...]:
-    """Return the value of `Pair.sentences` for a reading of the clinic's record."""
+    """Return the value of `Pair.result.sentences` for a reading of the clinic's record."""
     clinic = reading.fields.get(CLINIC_FIELD) or ""
     return tuple(digest([clinic, sentence_key(sentence)]) for sentence in reading.sentences)
 
@@ -37,20 +38,20 @@ def sentence_ids(context: Context, digests: tuple[bytes, ...]) -> list[str]:
 
 
 def update_kept_copy(work: WorkingSet, pair: Pair) -> bool:
-    """Update and index the sentences of a result, and `Pair.keeps_copy`. Return whether that has changed."""
+    """Update and index the sentences of a result, and `keeps_copy`. Return whether that has changed."""
     source = pair.emias
-    if pair.kind != RESULT or not (pair.sentences or pair.keeps_copy or source.restricted):
+    if pair.kind != RESULT or not (pair.result.sentences or pair.result.keeps_copy or source.restricted):
         return False
-    was_kept = pair.keeps_copy
+    was_kept = pair.result.keeps_copy
     has_copy = pair.gosuslugi.presence == Presence.HERE
     is_withheld = source.restricted and source.presence == Presence.HERE and not pair.closed
     reading = _reading(work.context, pair) if is_withheld else None
     if reading is not None:
-        pair.sentences = sentence_digests(reading)
+        pair.result.sentences = sentence_digests(reading)
     elif not (is_withheld and has_copy):
-        pair.sentences = ()
-    pair.keeps_copy = False
-    ids = sentence_ids(work.context, pair.sentences)
+        pair.result.sentences = ()
+    pair.result.keeps_copy = False
+    ids = sentence_ids(work.context, pair.result.sentences)
     stored = sentences.entries(work.tx, pair.id)
     is_confirmed = sentences.confirmations(work.tx, ids)
     added_at = {
@@ -58,17 +59,19 @@ def update_kept_copy(work: WorkingSet, pair: Pair) -> bool:
         for id_ in ids
     }
     is_undecided = all(added_at[id_] is not None or is_confirmed.get(id_) is False for id_ in ids)
-    pair.keeps_copy = bool(ids) and has_copy and is_undecided and _is_copy_true(work.context, pair, reading)
-    is_kept = pair.keeps_copy or (bool(ids) and is_undecided and documents.is_signed(work.tx, pair.id))
+    pair.result.keeps_copy = (
+        bool(ids) and has_copy and is_undecided and _is_copy_true(work.context, pair, reading)
+    )
+    is_kept = pair.result.keeps_copy or (bool(ids) and is_undecided and documents.is_signed(work.tx, pair.id))
     new = {id_: Entry(id_, int(reading is not None), int(is_kept), added_at[id_]) for id_ in ids}
     if new != stored:
         sentences.replace_entries(work.tx, pair.id, new.values())
-    return pair.keeps_copy != was_kept
+    return pair.result.keeps_copy != was_kept
 
 
 def keeps_signature(work: WorkingSet, pair: Pair) -> bool:
     """Return whether a restricted result has a signed document that awaits a decision about its sentences."""
-    if not (pair.sentences and documents.is_signed(work.tx, pair.id)):
+    if not (pair.result.sentences and documents.is_signed(work.tx, pair.id)):
         return False
     return any(entry.keeps_copy for entry in sentences.entries(work.tx, pair.id).values())
 
@@ -104,7 +107,9 @@ def _is_copy_true(context: Context, pair: Pair, reading: Reading | None) -> bool
         return True
     statement = context.marks(pair.kind).statement(pair.emias.doc)
     is_reworded = changed <= {CONCLUSION, ROWS} and changed.isdisjoint(undelivered_edits(pair.emias))
-    return bool(is_reworded and statement and pair.shown and pair.shown.findings == statement.findings)
+    return bool(
+        is_reworded and statement and pair.result.shown and pair.result.shown.findings == statement.findings
+    )
 
 
 def _other_text(fields: Fields, reading: Reading) -> list[str]:

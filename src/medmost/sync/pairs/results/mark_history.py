@@ -1,7 +1,8 @@
 """Keep what a citizen was shown of a result when its copy is removed or replaced."""
 
 from medmost.domain.kinds import Kind
-from medmost.domain.record import Pair, Side
+from medmost.domain.pair import Pair
+from medmost.domain.record import Side
 from medmost.domain.results.corrections import keeps_wording
 from medmost.domain.results.marks import RESULT
 from medmost.domain.retractions import was_synchronized
@@ -37,7 +38,7 @@ def _end_kept_wording(kind: Kind, pair: Pair) -> None:
         and field.comparable(source.get(field.name)) != field.comparable(copy.get(field.name))
     ]
     kept = [name for name in differing if name in baseline and baseline[name] == source.get(name)]
-    if len(kept) < len(differing) or pair.doctor_changed_at:
+    if len(kept) < len(differing) or pair.result.doctor_changed_at:
         for state in (pair.emias, pair.gosuslugi):
             state.baseline = {
                 name: value for name, value in (state.baseline or {}).items() if name not in kept
@@ -47,14 +48,18 @@ def _end_kept_wording(kind: Kind, pair: Pair) -> None:
 def _carry_correction(work: WorkingSet, row: PairRow) -> None:
     pair = row.pair
     marks = work.context.marks(RESULT)
-    has_history = was_synchronized(pair) or (pair.shown is not None and pair.shown.is_known)
+    has_history = was_synchronized(pair) or (pair.result.shown is not None and pair.result.shown.is_known)
     if pair.gosuslugi.presence == Presence.GONE:
         marks.remember_shown(pair)
     elif pair.gosuslugi.presence == Presence.HERE:
         marks.match_copy(pair)
     elif pair.emias.current is not None and not has_history:
         deleted = work.closed_with_key(RESULT, row.key_index)
-        if deleted and deleted.pair.shown and work.same_patient(deleted.patient_index, row.patient_index):
+        if (
+            deleted
+            and deleted.pair.result.shown
+            and work.same_patient(deleted.patient_index, row.patient_index)
+        ):
             marks.inherit(pair, deleted.pair, work.now)
 
 

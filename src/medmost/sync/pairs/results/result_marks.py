@@ -1,7 +1,7 @@
 """Keep the correction mark of a result's pair up to date (rule: marks-are-not-changes).
 
-`Pair.emias.current` is the clinic's reading with `Pair.correction` inserted. While the stored document is the
-one on display, its findings can be derived from it. They are stored only when that is about to end.
+`Pair.emias.current` is the clinic's reading with `Pair.result.correction` inserted. While the stored document
+is the one on display, its findings can be derived from it. They are stored only when that is about to end.
 """
 
 from collections import Counter
@@ -11,21 +11,12 @@ from datetime import UTC, datetime
 import msgspec
 from msgspec.structs import replace
 
+from medmost.domain.pair import Pair
 from medmost.domain.pairing import set_baseline
-from medmost.domain.record import (
-    Change,
-    Doc,
-    Fields,
-    Findings,
-    Observation,
-    Pair,
-    Reading,
-    SharedNotes,
-    Shown,
-    Side,
-)
+from medmost.domain.record import Doc, Fields, Observation, Reading, Side
 from medmost.domain.results import corrections, marks
 from medmost.domain.results.findings import STATED, Statement, compare_wordings, digest
+from medmost.domain.results.pair_part import Change, Findings, SharedNotes, Shown
 from medmost.mapping.compiler import KindMapping
 from medmost.mapping.drift.lost_values import lost_member
 
@@ -68,12 +59,12 @@ class ResultMarks:
 
     def rendered(self, pair: Pair, reading: Reading) -> Reading:
         """Return a reading of the clinic's record in the form of `Pair.emias.current`."""
-        if pair.correction is None:
+        if pair.result.correction is None:
             return reading
         fields = reading.fields
         if self._holds_conclusion:  # the last known value already has the line
-            fields = marks.without_correction(fields, pair.correction)
-        return replace(reading, fields=marks.with_correction(fields, pair.correction))
+            fields = marks.without_correction(fields, pair.result.correction)
+        return replace(reading, fields=marks.with_correction(fields, pair.result.correction))
 
     def without_own_lines(self, fields: Fields, doc: Doc | None) -> Fields:
         """Empty a conclusion that consists only of medmost's lines, so that it is not a value to lose."""
@@ -88,7 +79,7 @@ class ResultMarks:
             return
         if (doc := pair.emias.doc) is not None or pair.emias.current is None:
             own_lines = marks.lines_of(self._mapping.read(Side.EMIAS, doc).fields) if doc else []
-            pair.correction = marks.written_correction(fields, own_lines)
+            pair.result.correction = marks.written_correction(fields, own_lines)
 
     def remember_shown(self, pair: Pair, new: Observation | None = None) -> None:
         """Store the findings on display, before the document or the copy that has them is replaced.
@@ -98,13 +89,13 @@ class ResultMarks:
         if not self.apply:
             return
         source = pair.emias
-        if pair.shown is None:  # release 0.5.0 recorded only that it had withdrawn an outdated copy
-            pair.shown = Shown(difference=Change.CORRECTED if pair.superseded else None)
+        if pair.result.shown is None:  # release 0.5.0 recorded only that it had withdrawn an outdated copy
+            pair.result.shown = Shown(difference=Change.CORRECTED if pair.superseded else None)
         delivered = corrections.delivered_fields(pair)
         if delivered is None or delivered.get("status") != corrections.FINAL:
             return
         is_current = corrections.has_same_content(delivered, source.current)
-        if pair.shown.findings is not None and not is_current:
+        if pair.result.shown.findings is not None and not is_current:
             return  # an edit is undelivered, so the stored document is not what the citizen sees
         doc = source.doc if source.current is not None else None
         is_same_version = True
@@ -117,13 +108,13 @@ class ResultMarks:
         copy = _without_mark(delivered, pair, reading.fields)
         difference = None
         if any(copy.get(name) != reading.fields.get(name) for name in _WORDED):
-            if self._is_held or _has_retained_value(pair.shown, copy, reading.fields, statement):
+            if self._is_held or _has_retained_value(pair.result.shown, copy, reading.fields, statement):
                 return  # the copy differs because it keeps a missing value, which is not a correction
             difference = compare_wordings(copy, reading.fields, statement, is_edit=not is_same_version)
         if difference is Change.EXTENDED and self._is_normalized and is_same_version:
             difference = None  # the source has always had it
-        correction = pair.correction if is_current or difference is None else None
-        pair.shown = Shown(
+        correction = pair.result.correction if is_current or difference is None else None
+        pair.result.shown = Shown(
             statement.findings,
             correction,
             source.stamp,
@@ -138,11 +129,11 @@ class ResultMarks:
         """Set the pair's correction for a reading. `stamp` is the record's modification time."""
         if not self.apply or self._is_held:
             return
-        shown_at = pair.shown.at if pair.shown else None
+        shown_at = pair.result.shown.at if pair.result.shown else None
         if stamp is None or (shown_at is not None and stamp <= shown_at):  # only a related row has changed
             stamp = datetime.fromtimestamp(now, UTC)
         statement = None if reading.problems else self.statement(doc)
-        pair.correction = corrections.correction_for(pair, reading.fields, statement, stamp)
+        pair.result.correction = corrections.correction_for(pair, reading.fields, statement, stamp)
 
     def is_contradicted(self, pair: Pair, doc: Doc | None, reading: Reading) -> bool:
         """Return whether a new reading of the stored version has other findings than the stored one."""
@@ -161,17 +152,19 @@ class ResultMarks:
             return False
         if (stored := self.statement(pair.emias.doc)) is not None:
             return stored.agrees_with(statement)
-        shown = pair.shown  # `remember_shown` has compared an earlier release's wording with this document
+        shown = (
+            pair.result.shown
+        )  # `remember_shown` has compared an earlier release's wording with this document
         return shown is not None and shown.difference is None and shown.findings == statement.findings
 
     def inherit(self, pair: Pair, deleted: Pair, now: float) -> None:
         """Continue the history of a result that the clinic has deleted and entered again."""
         source = pair.emias
         reading = Reading(source.current or {})
-        pair.shown = deleted.shown
-        pair.correction = deleted.correction
+        pair.result.shown = deleted.result.shown
+        pair.result.correction = deleted.result.correction
         self.mark(pair, source.doc, reading, source.stamp, now)
-        source.current = marks.with_correction(reading.fields, pair.correction)
+        source.current = marks.with_correction(reading.fields, pair.result.correction)
 
     def match_copy(self, pair: Pair) -> None:
         """Keep the mark and the signed wording of a copy that is compared with its source anew.
@@ -185,15 +178,19 @@ class ResultMarks:
         names = [name for name in _WORDED if copy.get(name) != source.current.get(name)]
         if not names or any(name in (source.baseline or {}) for name in names):
             return
-        fields = marks.without_correction(source.current, pair.correction)
+        fields = marks.without_correction(source.current, pair.result.correction)
         written = marks.written_correction(copy, marks.lines_of(fields))
         statement = self.statement(source.doc) or Statement(Findings((), ()))
         if compare_wordings(marks.without_correction(copy, written), fields, statement) is not None:
             return
-        if written and pair.correction is None and not (pair.shown and pair.shown.is_known):
-            pair.correction = replace(written, position=statement.headlines)
-            source.current = marks.with_correction(fields, pair.correction)
-        has_mark = (written and written.line) == (pair.correction and pair.correction.line)
+        if (
+            written
+            and pair.result.correction is None
+            and not (pair.result.shown and pair.result.shown.is_known)
+        ):
+            pair.result.correction = replace(written, position=statement.headlines)
+            source.current = marks.with_correction(fields, pair.result.correction)
+        has_mark = (written and written.line) == (pair.result.correction and pair.result.correction.line)
         is_same_document = has_mark and _row_codes(copy) == _row_codes(fields)
         if is_same_document and corrections.keeps_wording(self._mapping.kind, pair):
             accept_wording(pair, names)
@@ -207,13 +204,13 @@ def accept_wording(pair: Pair, names: Collection[str]) -> None:
 
 
 def _is_untracked(pair: Pair) -> bool:
-    return pair.shown is None and pair.correction is None
+    return pair.result.shown is None and pair.result.correction is None
 
 
 def _without_mark(copy: Fields, pair: Pair, reading: Fields) -> Fields:
     """Remove the correction line from fields that were stored, which may be that of an earlier correction."""
-    plain = marks.without_correction(copy, pair.correction)
-    if plain is not copy or pair.correction is None:
+    plain = marks.without_correction(copy, pair.result.correction)
+    if plain is not copy or pair.result.correction is None:
         return plain
     return marks.without_correction(copy, marks.written_correction(copy, marks.lines_of(reading)))
 

@@ -7,8 +7,9 @@ from msgspec.structs import replace
 
 from medmost.domain.appointments.skipped_values import CORRECTED_FIELDS, earlier_readings, was_misread
 from medmost.domain.kinds import Kind
+from medmost.domain.pair import Pair
 from medmost.domain.pairing import undelivered_edits
-from medmost.domain.record import Doc, Edit, Observation, Pair, Reading, Side, Summary
+from medmost.domain.record import Doc, Edit, Observation, Reading, Side, Summary
 from medmost.domain.results.findings import digest, only_adds_details
 from medmost.domain.results.marks import CONCLUSION, RESULT, ROWS, without_correction, written_correction
 from medmost.domain.states import Presence
@@ -187,7 +188,7 @@ def summary_of_read(context: Context, pair: Pair, record: MappedObservation, *, 
             summary = replace(
                 summary, findings=digest(statement.findings), unmarked_digest=unmarked_digest or None
             )
-            was_shown = pair.shown is None or pair.shown.findings in (None, statement.findings)
+            was_shown = pair.result.shown is None or pair.result.shown.findings in (None, statement.findings)
             is_delivered = is_delivered or (
                 was_shown and unmarked_digest == (summary.delivered_digest or b"-")
             )

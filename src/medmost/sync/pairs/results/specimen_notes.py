@@ -5,7 +5,8 @@ from typing import Final
 from msgspec.structs import replace
 
 from medmost.domain.kinds import Kind
-from medmost.domain.record import Observation, Pair, Side, Summary
+from medmost.domain.pair import Pair
+from medmost.domain.record import Observation, Side, Summary
 from medmost.domain.results.corrections import keeps_wording
 from medmost.domain.results.findings import has_new_hidden_note
 from medmost.domain.results.marks import CONCLUSION, RESULT
@@ -27,28 +28,28 @@ def track_hidden_notes(context: Context, pair: Pair, observation: Observation) -
     marks = context.marks(pair.kind)
     if (statement := marks.statement(observation.doc)) is None or not statement.hidden_notes:
         return
-    if (earlier := marks.statement(pair.emias.doc) or pair.shown) is not None:
-        pair.has_unseen_note |= has_new_hidden_note(earlier.shared_notes, statement.shared_notes)
+    if (earlier := marks.statement(pair.emias.doc) or pair.result.shown) is not None:
+        pair.result.has_unseen_note |= has_new_hidden_note(earlier.shared_notes, statement.shared_notes)
 
 
 def hidden_note_digests(context: Context, pair: Pair) -> list[bytes]:
     """Return the digests of a result's hidden notes as they were last read."""
-    stated = context.marks(pair.kind).statement(pair.emias.doc) or pair.shown
+    stated = context.marks(pair.kind).statement(pair.emias.doc) or pair.result.shown
     return sorted(stated.shared_notes.hidden) if stated and stated.shared_notes else []
 
 
 def end_unseen_note(pair: Pair, kind: Kind) -> None:
     """Remove a result from its task if the citizen no longer has its findings."""
-    if pair.has_unseen_note:
+    if pair.result.has_unseen_note:
         is_ended = pair.emias.restricted or is_cancelled(kind, pair.emias)
-        pair.has_unseen_note = _is_published(pair) and not is_ended
+        pair.result.has_unseen_note = _is_published(pair) and not is_ended
 
 
 def replace_unserved_file(work: WorkingSet, row: PairRow) -> None:
     """Plan a version without the note that keeps a registered document from being served."""
     pair = row.pair
-    pair.has_unserved_file = needs_new_file(work, row)
-    if pair.has_unserved_file and keeps_wording(work.context.kind_for(pair), pair):
+    pair.result.has_unserved_file = needs_new_file(work, row)
+    if pair.result.has_unserved_file and keeps_wording(work.context.kind_for(pair), pair):
         work.context.marks(pair.kind).remember_shown(pair)
         for state in (pair.emias, pair.gosuslugi):
             state.baseline = {
@@ -74,7 +75,9 @@ def newly_unserved(work: WorkingSet, row: PairRow) -> list[PairRow]:
     if not (row.pair.emias.restricted and _is_document(work.context, row.pair)):
         return []
     others = results_of_same_specimen(work, row)
-    return [other for other in others if not other.pair.has_unserved_file and needs_new_file(work, other)]
+    return [
+        other for other in others if not other.pair.result.has_unserved_file and needs_new_file(work, other)
+    ]
 
 
 def outdate_copy(pair: Pair) -> None:

@@ -4,8 +4,9 @@ import re
 from collections.abc import Iterable
 from typing import Any, Final
 
-from medmost.domain.record import Doc, Findings
+from medmost.domain.record import Doc
 from medmost.domain.results.findings import digest, line_digests
+from medmost.domain.results.pair_part import Findings
 from medmost.domain.values.normalize import amount
 from medmost.systems.fhir.datatypes import codes, element, elements, instant, string
 from medmost.systems.fhir.normalize.context import time_of

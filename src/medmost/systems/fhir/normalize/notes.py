@@ -2,9 +2,10 @@
 
 import re
 
-from medmost.domain.record import Doc, SharedNotes
+from medmost.domain.record import Doc
 from medmost.domain.results.findings import digest, line_digests
 from medmost.domain.results.marks import NOTE_NOT_SHOWN, REPORT_NOTE, SPECIMEN_NOTE
+from medmost.domain.results.pair_part import SharedNotes
 from medmost.systems.fhir.datatypes import UnreadableError, element, elements, string
 from medmost.systems.fhir.graph import Graph
 from medmost.systems.fhir.normalize.observations import ResultRow, Specimen, SpecimenNotes, note_texts

@@ -11,7 +11,8 @@ import pytest
 from medmost.crypto.cipher import Cipher
 from medmost.dispatch import operate
 from medmost.domain.errors import Fatal
-from medmost.domain.record import BOTH, Pair, Side
+from medmost.domain.pair import Pair
+from medmost.domain.record import BOTH, Side
 from medmost.features.administration.database.restore import restore_state
 from medmost.features.administration.erasure.cli import show
 from medmost.features.administration.erasure.schemas import ErasedPerson

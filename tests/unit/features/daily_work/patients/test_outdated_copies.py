@@ -6,7 +6,8 @@ from typing import Any
 import pytest
 
 from medmost.dispatch import run
-from medmost.domain.record import Pair, SideState
+from medmost.domain.pair import Pair
+from medmost.domain.record import SideState
 from medmost.domain.states import Presence
 from medmost.domain.values.moscow_time import MOSCOW
 from medmost.domain.visibility import shows_outdated_copy

@@ -28,7 +28,7 @@ async def test_operator_dismisses_the_task_of_one_clinic(tmp_path) -> None:
         def change_notes(tx) -> None:
             work = UnitOfWork(tx, backend.context, "test")
             for row in work.open_pairs(pairs.ids_in_states(tx, ["result"], ["level"], 9)):
-                row.pair.has_unseen_note = True
+                row.pair.result.has_unseen_note = True
                 replan(work, row)
             finish(work)
 

@@ -47,7 +47,7 @@ async def in_state(env: MemoryEnv, state: DocumentState) -> list[StoredDocument]
 async def last_response(env: MemoryEnv) -> str | None:
     ids = await env.database.read(lambda tx: pairs.ids_in_states(tx, ["result"], ["behind"], 10))
     (row,) = (await env.database.read(lambda tx: pairs.by_ids(tx, env.context.cipher, ids))).values()
-    return row.pair.failures.get("gosuslugi")
+    return row.pair.delivery.failures.get("gosuslugi")
 
 
 async def counted(env: MemoryEnv) -> dict[str, int]:

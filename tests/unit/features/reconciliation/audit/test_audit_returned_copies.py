@@ -131,7 +131,7 @@ class Scenario:
         citizen_reports.decide(tx, context.cipher, report, state=confirmed, reply="", by="o", at=about["at"])
         work = UnitOfWork(tx, context, "test")
         (row,) = work.open_pairs([pair])
-        row.pair.disputed = True
+        row.pair.ownership.disputed = True
         replan(work, row)
         finish(work)
 

@@ -7,7 +7,8 @@ from typing import Any
 import pytest
 
 from medmost.domain.errors import Unusable
-from medmost.domain.record import Pair, Rejection, Side
+from medmost.domain.pair import Pair, Rejection
+from medmost.domain.record import Side
 from medmost.features.federal.documents.remd.error_table import load_error_actions
 from medmost.features.records.pairs.error_texts import rejection_text
 from medmost.store import retention

@@ -5,7 +5,8 @@ from pathlib import Path
 import pytest
 
 from medmost.domain.errors import Transient
-from medmost.domain.record import Pair, Sent, Side, SideState
+from medmost.domain.pair import Pair
+from medmost.domain.record import Sent, Side, SideState
 from medmost.mapping import load_mappings
 from medmost.sync.pairs.replan import identifying_fields
 from support.memory.app import memory_env

@@ -7,7 +7,8 @@ import pytest
 
 from medmost.domain.appointments import answers
 from medmost.domain.appointments.table import UnlinkedBookings
-from medmost.domain.record import Rejection, Side
+from medmost.domain.pair import Rejection
+from medmost.domain.record import Side
 from medmost.store.controls import stages
 from medmost.store.records import pairs
 from medmost.sync.commit import finish
@@ -192,7 +193,7 @@ async def test_upgrade_undoes_a_move_that_an_earlier_release_held(clinic, card):
     await run_step(env, "upgrade.rejections")
     await clinic.wait_minutes(2)
     assert visits(env, Side.GOSUSLUGI) == visits(env, Side.EMIAS) == [(FIRST, 9, "booked")]
-    assert (await env.states("visit"), (await only_visit(env)).pair.declined.detail) == (
+    assert (await env.states("visit"), (await only_visit(env)).pair.booking.declined.detail) == (
         {"level": 1},
         "taken",
     )

@@ -138,7 +138,7 @@ async def has_notice_values(env):
     def read(tx):
         ids = [id_ for (id_,) in tx.execute("SELECT id FROM pair WHERE kind = 'visit'")]
         (row,) = pairs.by_ids(tx, env.context.cipher, ids).values()
-        return bool(row.pair.notice)
+        return bool(row.pair.booking.notice)
 
     return await env.database.read(read)
 

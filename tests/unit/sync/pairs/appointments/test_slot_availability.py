@@ -8,8 +8,9 @@ import msgspec
 import pytest
 
 from medmost.domain.errors import Refused
+from medmost.domain.pair import Rejection
 from medmost.domain.reads.read_purposes import ReadPurpose
-from medmost.domain.record import Observation, Rejection, Side
+from medmost.domain.record import Observation, Side
 from medmost.domain.states import Presence, SendResult
 from medmost.mapping import load_mappings
 from medmost.store.transaction import Transaction

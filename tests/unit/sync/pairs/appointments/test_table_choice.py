@@ -3,7 +3,8 @@
 import msgspec
 import pytest
 
-from medmost.domain.record import Pair, Rejection, Side
+from medmost.domain.pair import Pair, Rejection
+from medmost.domain.record import Side
 from medmost.domain.states import Hold
 from medmost.sync.pairs.planning import _follows_table
 from support.memory.app import mappings

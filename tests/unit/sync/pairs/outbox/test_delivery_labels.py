@@ -8,8 +8,9 @@ from msgspec.structs import replace
 
 from medmost.crypto.cipher import Cipher
 from medmost.domain.merge import MergeResult, PlannedWrite
+from medmost.domain.pair import PendingDecision
 from medmost.domain.reasons import Reason
-from medmost.domain.record import Pair, PendingDecision, Side, SideState
+from medmost.domain.record import Side, SideState
 from medmost.domain.states import DeliveryState, Hold, Presence
 from medmost.domain.traffic.priorities import URGENT_RANK, history_rank
 from medmost.domain.visibility import Display, Visibility
@@ -20,6 +21,7 @@ from medmost.sync.pairs.outbox.delivery_labels import label_deliveries
 from medmost.sync.pairs.outbox.delivery_ranks import rank_of
 from medmost.sync.pairs.planning import Plan
 from support.memory.app import MASTER_KEY, mappings
+from support.pair_fields import pair_with
 
 CONTEXT = Context(dict(mappings()), Cipher(MASTER_KEY))
 NOW = 1_795_000_000.0
@@ -45,7 +47,7 @@ def record(days=400, starts_in=None, **changes):
 
 
 def pair_of(kind, clinic, portal=MISSING, **flags):
-    return Pair(id=1, kind=kind, emias=clinic, gosuslugi=portal, **flags)
+    return pair_with(id=1, kind=kind, emias=clinic, gosuslugi=portal, **flags)
 
 
 DELETED = replace(record(), presence=Presence.GONE, current=None)

@@ -189,7 +189,7 @@ async def test_history_of_an_earlier_release_holds_late_records_and_leaves_the_o
         )
         work = UnitOfWork(tx, env.context, "test")
         for row in work.personal_records([number]):
-            row.pair.filing = None
+            row.pair.ownership.filing = None
             work.dirty.add(row.pair.id)
         row.pair.holds.add(Hold.IDENTITY)
         work.save()

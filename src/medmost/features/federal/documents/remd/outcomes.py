@@ -333,7 +333,7 @@ def registered_versions(tx: Transaction, context: Context, row: PairRow) -> list
 
 def registry_numbers(tx: Transaction, context: Context, row: PairRow) -> list[str]:
     """Return the РЭМД numbers of a record's copy. Those of a wrong copy outlast its patient's erasure."""
-    if copy := row.pair.erased_copy:
+    if copy := row.pair.ownership.erased_copy:
         return [entry.number for entry in copy.documents if entry.number]
     return [item.contents.emdr_id for item in registered_versions(tx, context, row) if item.contents.emdr_id]
 

@@ -12,8 +12,9 @@ from typing import Final
 from msgspec.structs import replace
 
 from medmost.domain.errors import Fatal, Refused
+from medmost.domain.pair import Pair
 from medmost.domain.reasons import VIOLATION_CODE, rejection_of
-from medmost.domain.record import Pair, Side
+from medmost.domain.record import Side
 from medmost.domain.states import DocumentState
 from medmost.domain.wait_reasons import WaitReason
 from medmost.features.federal.documents import signing_queue

@@ -1,0 +1,1 @@
+"""Organizations: the records that wait for their clinic to be connected."""

@@ -1,0 +1,66 @@
+"""What a pair remembers about a test result, besides its two records."""
+
+from datetime import datetime
+from enum import Enum
+
+import msgspec
+
+
+class Findings(msgspec.Struct, frozen=True, array_like=True):
+    """The digests of a result's findings (`domain.results.findings`)."""
+
+    rows: tuple[bytes, ...]  # sorted
+    lines: tuple[bytes, ...]  # of the clinic's own text, in its order
+
+
+class SharedNotes(msgspec.Struct, frozen=True, array_like=True):
+    """The digests of the notes on a result's specimens that other results can share."""
+
+    shown: tuple[bytes, ...] = ()  # they only state a defect (`domain.results.specimen_defects`)
+    hidden: tuple[bytes, ...] = ()
+
+
+class Change(Enum):
+    """The sort of a correction. The value is stored, and is the word that the citizen reads."""
+
+    CORRECTED = "исправлен"
+    EXTENDED = "дополнен"
+
+
+class Correction(msgspec.Struct, frozen=True, array_like=True):
+    """The line of the conclusion that marks a result as corrected."""
+
+    line: str
+    position: int
+    findings: bytes | None = None  # the digest of the findings that it was made for, if they are known
+
+
+class Shown(msgspec.Struct, frozen=True, array_like=True):
+    """The last final version of a result that the citizen was shown (`domain.results.corrections`)."""
+
+    findings: Findings | None = None
+    correction: Correction | None = None
+    at: datetime | None = None  # its modification time
+    difference: Change | None = None  # how `findings` already differ from the copy
+    facts: tuple[bytes, ...] | None = None  # see `Statement.facts`
+    conditions: tuple[bytes, ...] | None = None  # see `Statement.conditions`
+    notes: tuple[bytes, ...] | None = None  # see `Statement.notes`
+    shared_notes: SharedNotes | None = None  # see `Statement.shared_notes`
+
+    @property
+    def is_known(self) -> bool:
+        return self.findings is not None or self.difference is not None
+
+
+class ResultPart(msgspec.Struct):
+    """What the citizen was shown of a result, and how the result has changed since."""
+
+    correction: Correction | None = None  # the mark in `emias.current`
+    shown: Shown | None = None  # it survives a withdrawal of the copy or of consent
+    has_unseen_note: bool = False  # a hidden note has changed since publication (`specimen_notes`)
+    has_unserved_file: bool = False  # the registered document has a note about a withheld test
+    # The digests of the sentences that alone restrict the result, and whether its copy stays despite them.
+    sentences: tuple[bytes, ...] = ()
+    keeps_copy: bool = False
+    # When the record got another doctor, until that doctor's document is registered.
+    doctor_changed_at: float = 0.0

@@ -13,7 +13,7 @@ import msgspec
 import orjson
 
 from medmost.domain.errors import Fatal
-from medmost.features.citizens.links.consent_wording import is_denial, is_withdrawal
+from medmost.features.citizens.links.consent_wording import is_denial, is_withdrawal, other_readings
 from medmost.features.citizens.links.row_dates import ListedWithdrawals
 from medmost.features.citizens.links.term_columns import TermColumn, names_other_document, term_column
 from medmost.files.access import reason
@@ -267,10 +267,10 @@ def _column(header: str) -> str | None:
 
 
 def _reject_misspelled(file: Path, table: Table, unknown: list[str]) -> None:
-    """Reject a misspelled header. Ignoring the column would silently skip a check."""
+    """Reject a misspelled or garbled header. Ignoring the column would silently skip a check."""
     missing = [name for name in _NAMES if name not in table.columns]
     for header in unknown:
-        if name := _resembled_column(header, missing):
+        if name := _resembled_column(header, missing) or _garbled_column(header, missing):
             raise Fatal(
                 "MM-CLI-FILE",
                 _(
@@ -292,6 +292,16 @@ def _resembled_column(header: str, missing: list[str]) -> str | None:
         cutoff = 0.9 if name in _VALIDITY_COLUMNS else 0.8  # the headers of unrelated dates are similar too
         if get_close_matches(plain_name(header), map(plain_name, _NAMES[name]), 1, cutoff):
             return name
+    return None
+
+
+def _garbled_column(header: str, missing: list[str]) -> str | None:
+    """Return the column that a header names in another code page, or None."""
+    for reading in other_readings(header):
+        if name := _resembled_column(reading, missing):
+            return name
+        if term_column(0, reading):
+            return "expires_on"
     return None
 
 

@@ -8,15 +8,16 @@ import hashlib
 import re
 import unicodedata
 from collections import Counter
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
+from contextlib import suppress
 from datetime import date
 from functools import lru_cache
+from itertools import product
 from typing import Any, Final
 
 from medmost.domain.consents.consent_dates import OPEN_LIMIT, without_dates
 from medmost.domain.consents.consent_papers import TEXT_KEYS, wording
 from medmost.domain.patients.identity import name_key
-from medmost.files.garbled_text import has_foreign_letter, other_readings
 from medmost.files.spreadsheets import is_error_value
 
 
@@ -29,7 +30,7 @@ _HARMLESS: Final = _any_of(
     r"(?:возражений|замечаний|ограничений|отказа|отзыва) (?:нет|не (?:было|име\w+|поступало))",
     r"(?:нет|без|не име\w+) (?:возражений|замечаний|ограничени\w+|срока|оговорок|номера|даты|права)",
     r"(?:до|правом?|поряд\w+|случае|возможностью) (?:\w+ ){0,2}отзыв\w*",
-    r"(?:может быть|могу|вправе|право|можно) (?:\w+ ){0,4}отозв\w+(?: путем \w+)?",
+    r"(?:может быть|могу|вправе|право|можно) (?:\w+ ){0,4}отозв\w+(?: пут[её]м \w+)?",
     r"отозвать (?:\w+ )?можно",
     r"(?:no|without) (?:objections?|restrictions?|expiry|limits?)",
     r"(?:do|does) not object|not (?:withdrawn|revoked)",
@@ -38,6 +39,7 @@ _HARMLESS: Final = _any_of(
 )
 """Phrases that contain a negative word but affirm the consent."""
 _OPEN_LIMIT: Final = re.compile(rf"\b(?!на ){OPEN_LIMIT}", re.IGNORECASE)
+_LEGIBLE: Final = re.compile(f"{_HARMLESS.pattern}|{_OPEN_LIMIT.pattern}", re.IGNORECASE)
 _NOT_IN_EFFECT: Final = _any_of(
     # Denied or withdrawn.
     r"отказ(?:а|е|ом|ы|ал\w*|ан\w*|ыва\w+|н\w+|ать\w*)?|отк|отозв\w*|отзыв\w*|отклон\w+|отмен\w*",
@@ -93,6 +95,11 @@ _AFFIRMATIVE_STATUS: Final = re.compile(
 _STATUS_FILLER: Final = re.compile(r"согласие|пациент\w*|в|с|от|до|по|г|года|consent|in|on|from|until|to")
 _EMPTY_FILE: Final = hashlib.sha256(b"").hexdigest()
 _FLAG_KEYS: Final = ("given", "agreed", "signed", "consent")
+_RUSSIAN_TEXT: Final = re.compile(r"[ -~\sА-яЁё№«»„“”…–—]*")
+_NAME: Final = re.compile(r"\b[А-ЯЁІЇЄҐЎ][а-яёіїєґў]{2,}\b|\b[ІЇЄ]\.")
+_MISREAD_AS: Final = ("cp1251", "cp866", "mac_cyrillic", "cp1252")
+_SAVED_AS: Final = ("utf-8", "cp1251", "cp866", "mac_cyrillic", "koi8_r", "iso8859_5", "cp855")
+_TRIMMED: Final = ("", "\xa0")
 
 
 def is_consent(consent: dict[str, Any]) -> bool:
@@ -116,7 +123,29 @@ def is_garbled(consent: dict[str, Any]) -> bool:
 def _is_garbled_text(text: str) -> bool:
     if text.isascii():
         return False
-    return (has_foreign_letter(text) or any(map(is_denial, other_readings(text)))) and not is_denial(text)
+    # The Mac code page shares most letters with DOS or Windows-1251, so another reading can alter half of
+    # «не против» and leave a denial.
+    rest = _LEGIBLE.sub("yes", re.sub(r"[ \t\r\n_]+", " ", text))
+    return (_has_foreign_letter(text) or any(map(is_denial, other_readings(rest)))) and not is_denial(text)
+
+
+def _has_foreign_letter(text: str) -> bool:
+    """Return whether a text has a letter outside the Russian and Latin alphabets, as garbled text does.
+
+    Ukrainian names are exempt, and so are the letters of Tatar, which none of the code pages has.
+    """
+    letters = filter(str.isalpha, re.sub("[ -~А-яЁёªºҒ-ӿ]", "", _NAME.sub("", text)))
+    return any("LATIN" not in unicodedata.name(letter, "") for letter in letters)
+
+
+def other_readings(text: str) -> Iterator[str]:
+    """Yield the Russian texts that turn into this one if they are decoded with the wrong code page."""
+    # The DOS letter «а» and the Windows letter «К» can turn into a no-break space, which a cell loses.
+    for before, after, misread_as, saved_as in product(_TRIMMED, _TRIMMED, _MISREAD_AS, _SAVED_AS):
+        with suppress(UnicodeError):
+            reading = (before + text + after).encode(misread_as).decode(saved_as)
+            if text not in reading and _RUSSIAN_TEXT.fullmatch(reading):
+                yield reading
 
 
 def is_denial(text: str) -> bool:

@@ -1,4 +1,4 @@
-"""Read a text table as a stream, in UTF-8, UTF-16, Windows-1251 or the DOS code page."""
+"""Read a text table as a stream, in UTF-8, UTF-16, Windows-1251, or the DOS or Mac code page."""
 
 import csv
 import io
@@ -9,15 +9,18 @@ from functools import partial
 from typing import IO, Final
 
 from medmost.domain.limits import MAX_ROW_CHARACTERS, MAX_TABLE_ROWS, MB
-from medmost.files.garbled_text import garbled_line, is_dos_text
-from medmost.files.table_errors import GARBLED, TableError, no_table, too_many_rows
+from medmost.files.table_errors import TableError, no_table, too_many_rows
 from medmost.translation import gettext as _
 
 Opener = Callable[[], IO[bytes]]
 """A function that opens the file at its start."""
 
 _DELIMITERS: Final = (";", ",", "\t", "|")
-_ENCODINGS: Final = ("ascii", "utf-8", "utf-8-sig", "utf-16", "utf-16-le", "utf-16-be", "utf-32", "cp1251")
+_ENCODINGS: Final = (
+    "ascii", "utf-8", "utf-8-sig", "utf-16", "utf-16-le", "utf-16-be", "utf-32",
+    "cp1251", "cp866", "mac-cyrillic",
+)  # fmt: skip
+_NON_ASCII_WORD: Final = re.compile(rb"[\x80-\xff]+")
 _CONTROL: Final = re.compile(r"[\x00-\x08\x0b\x0e-\x1f]")
 _CONTROL_BYTE: Final = re.compile(_CONTROL.pattern.encode())
 _CONTROLS_OF_TEXT: Final = 0.05
@@ -43,34 +46,37 @@ def _check_is_text(sample: str) -> None:
 
 
 def _encoding(open_file: Opener) -> str:
-    """Detect the encoding. Raise `TableError` if the file is binary, or is garbled in that encoding."""
+    """Detect the encoding. Raise `TableError` if the file is binary."""
     import chardet  # slow to import
 
-    with open_file() as file:
-        sample = start = file.read(MB)
-        skipped_lines = 0
-        while sample and sample.isascii():
-            skipped_lines += sample.count(b"\n")
-            sample = file.read(MB)
-    sample = sample or start
-    cleaned, controls = _CONTROL_BYTE.subn(b" ", sample)
-    if controls <= max(1, _CONTROLS_OF_TEXT * len(sample)):
-        sample = cleaned  # for a few stray ones, chardet would take a short text for binary data
-    # Many short texts in Windows-1251, such as «мг», are plausible in the DOS code page too.
-    encodings = (*_ENCODINGS, "cp866") if garbled_line(sample, "cp1251") else _ENCODINGS
-    detected = chardet.detect(sample, max_bytes=MB, include_encodings=encodings, no_match_encoding="cp1251")
+    detected = chardet.detect(_sample(open_file), include_encodings=_ENCODINGS, no_match_encoding="cp1251")
     if (encoding := detected["encoding"]) is None:
         raise no_table()
-    if encoding.lower().startswith("utf"):
-        return encoding
-    encoding = "cp866" if is_dos_text(sample) else encoding
-    if line := garbled_line(sample, encoding):
-        raise TableError(GARBLED, skipped_lines + line)
     return encoding
+
+
+def _sample(open_file: Opener) -> bytes:
+    """Return the distinct non-ASCII words at the start of a file's non-ASCII text.
+
+    chardet scores only the start of its input, whatever `max_bytes` is. It would also take a stray control
+    character for binary data, and a carriage return without a line feed for the Mac code page.
+    """
+    with open_file() as file:
+        block = start = file.read(MB)
+        while block and block.isascii():
+            block = file.read(MB)
+        block = (block or start) + file.read(MB)  # the text may start at the very end of a block
+    if len(_CONTROL_BYTE.findall(block)) > max(1, _CONTROLS_OF_TEXT * len(block)):
+        return block  # UTF-16 or binary data, which cannot be split into words by bytes
+    return b" ".join(dict.fromkeys(_NON_ASCII_WORD.findall(block)))
 
 
 class TextTable:
     """A text file whose rows can be read repeatedly, with any delimiter.
+
+    Args:
+        open_file: A function that opens the file.
+        encoding: The file's encoding, or None to detect it.
 
     Attributes:
         delimiters: The candidate delimiters, or only the one that a `sep=;` line specifies.
@@ -79,9 +85,9 @@ class TextTable:
         TableError: The file is not text, or it has too many lines.
     """
 
-    def __init__(self, open_file: Opener) -> None:
+    def __init__(self, open_file: Opener, encoding: str | None = None) -> None:
         self._open_file = open_file
-        self._encoding = _encoding(open_file)
+        self._encoding = encoding or _encoding(open_file)
         self._check()
         declared = _SEPARATOR_LINE.fullmatch(next(self._lines(), ""))
         self._skipped_lines = 1 if declared else 0

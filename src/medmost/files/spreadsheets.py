@@ -24,6 +24,8 @@ from medmost.translation import gettext as _
 NameOf = Callable[[str], str | None]
 """A function that maps a column header to the caller's name for it, or to None if it is unknown."""
 
+_PACKAGE_DIR: Final = Path(__file__).parents[1]
+"""The directory with the built-in tables, which are in UTF-8."""
 _WORKBOOKS: Final = (b"PK\x03\x04", b"\xd0\xcf\x11\xe0")
 """File signatures of ZIP archives (.xlsx, .ods) and compound files (.xls or password-protected)."""
 _HEAD_WITHIN: Final = 30
@@ -126,7 +128,8 @@ def stream_table(
     open_file = _opener(file) if content is None else partial(io.BytesIO, content)
     with open_file() as stream:
         workbook = stream.read(4).startswith(_WORKBOOKS)
-    sheets = _sheets(open_file) if workbook else _readings(TextTable(open_file))
+    encoding = "utf-8" if content is None and file.is_relative_to(_PACKAGE_DIR) else None
+    sheets = _sheets(open_file) if workbook else _readings(TextTable(open_file, encoding))
     if remark is not None:
         sheets = [_without_remarks(sheet, remark) for sheet in sheets]
     sheets = [sheet for sheet in sheets if sheet.lines]

@@ -1,14 +1,8 @@
 """The errors that the readers of text tables and workbooks share."""
 
-from typing import Final
-
 from medmost.domain.limits import MAX_TABLE_COLUMNS, MAX_TABLE_ROWS
 from medmost.translation import Message
 from medmost.translation import gettext as _
-
-GARBLED: Final = _(
-    "the text is garbled, because its encoding is not supported: save the file as .xlsx or as CSV in UTF-8"
-)
 
 
 class TableError(Exception):

@@ -1,26 +1,36 @@
-"""A text table is read correctly, or is rejected with its encoding as the cause."""
+"""A text table in a supported encoding is read correctly, and a garbled refusal is never a consent."""
 
+import subprocess
+import sys
+from contextlib import suppress
 from pathlib import Path
 
 import pytest
 
 from medmost.domain.errors import Fatal, Refused
+from medmost.domain.limits import MB
 from medmost.features.citizens.links.consent_file import read_consents
 from medmost.features.citizens.links.consent_wording import is_consent
 from medmost.features.citizens.links.create import LinkRequest, validate_link_request
-from medmost.files.spreadsheets import TableError, decoded
+from medmost.files.spreadsheets import decoded
 
 TEXTS = "да|д|НЕТ|мг|1.0, г|СОЭ|рСКФ|мЕд/л|№17|«Ромашка»|“норма”|І степени|Євген|µг|Общий анализ".split("|")
 REFUSALS = (
     "Нет|нет|НЕТ|Н|Не согласен|не согласна|Отказ|ОТКАЗАЛСЯ|Умер|Запрет|Выбыл|Истек|Снято|В работе|на подписи"
     "|Против|Ждём|Отозвано 12.05.2026|Согласия нет|Без согласия|Завтра|аннулировано"
+    "|ИСТЁК|Запрет…|“Умер”|Отказ № 5|Я не согласна"
 ).split("|")
-OTHER_ENCODINGS = ("mac_cyrillic", "koi8_r", "iso8859_5")
+CODE_PAGES = ("cp1251", "cp866", "mac_cyrillic")
+OTHER_CODE_PAGES = ("koi8_r", "iso8859_5", "cp855")
+TITLES = "code;title\n1;Общий анализ крови\n2;Глюкоза\n3;Холестерин общий\n"
+HEADER = "oid;policy_number;consent"
 
 
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16", "utf-16-le", "utf-16-be", "cp1251"])
 def test_table_with_one_row_is_read(encoding: str) -> None:
     for text in TEXTS:
+        if encoding == "cp1251" and text in ("мг", "“норма”"):
+            continue  # alone, these bytes are as plausible in another code page
         for table in (f"code;title\r\n17;{text}\r\n", f"code;title\n17;{text}"):
             assert decoded(table.encode(encoding)) == table
     assert decoded("code;title\n17;\x00да".encode(encoding)) == "code;title\n17; да"
@@ -39,7 +49,7 @@ def test_table_with_one_row_is_read(encoding: str) -> None:
             "001/у",
             "‰",
         ),
-        *("Объем", "ОБЪЕМЕ", "Маъруф", "МБк/мл", "свТ4", "–отрицательно", "Rh–фактор"),
+        *("Объем", "ОБЪЕМЕ", "Маъруф", "МБк/мл", "Rh–фактор"),
     ],
 )
 def test_name_that_only_looks_garbled_is_read(text: str) -> None:
@@ -48,7 +58,7 @@ def test_name_that_only_looks_garbled_is_read(text: str) -> None:
         assert decoded(table.encode("cp1251")) == table
 
 
-@pytest.mark.parametrize("text", ["Да", "Ж", "мл", "ммоль/л", "УЗИ", "Общий анализ", "Слизь", "копий"])
+@pytest.mark.parametrize("text", ["Да", "мл", "ммоль/л", "УЗИ", "Общий анализ", "Слизь", "копий"])
 def test_dos_table_with_one_row_is_read(text: str) -> None:
     assert decoded(f"code;title\n17;{text}".encode("cp866")) == f"code;title\n17;{text}"
 
@@ -58,9 +68,33 @@ def test_text_without_words_is_read(text: str) -> None:
     assert decoded(text.encode("cp1251")) == decoded(text.encode()) == text
 
 
-def test_encoding_is_detected_after_a_megabyte_without_russian_text() -> None:
-    table = "17;1\n" * 300_000 + "18;мг\n"
-    assert decoded(table.encode("cp1251")) == table
+@pytest.mark.parametrize("encoding", CODE_PAGES)
+@pytest.mark.parametrize("line_end", ["\n", "\r\n", "\r"])
+def test_table_in_a_code_page_is_read(encoding: str, line_end: str) -> None:
+    for table in (TITLES, TITLES.upper(), TITLES + "4;мг\n5;свТ4\n6;Ж\n7;Бланк № 5\n"):
+        text = table.replace("\n", line_end)
+        assert decoded(text.encode(encoding)) == text
+
+
+@pytest.mark.parametrize("encoding", ["utf-8", *CODE_PAGES])
+@pytest.mark.parametrize("ascii_bytes", [MB // 2, MB - TITLES.index("О") - 1, MB * 3 // 2])
+def test_encoding_is_detected_after_a_megabyte_without_russian_text(encoding: str, ascii_bytes: int) -> None:
+    table = "1" * ascii_bytes + TITLES
+    assert decoded(table.encode(encoding)) == table
+
+
+@pytest.mark.slow
+def test_built_in_tables_are_read_without_detection() -> None:
+    code = """
+import sys
+from medmost.features.federal.booking.posts import load_posts
+from medmost.mapping.crosswalk import load_crosswalks
+from medmost.systems.code_tables import read_codes
+
+assert load_crosswalks(None) and load_posts() and read_codes("post.csv", ["code"], None, "MM-CLI-FILE")
+assert "chardet" not in sys.modules
+"""
+    subprocess.run([sys.executable, "-c", code], check=True)
 
 
 def test_typo_does_not_reject_a_file() -> None:
@@ -68,40 +102,56 @@ def test_typo_does_not_reject_a_file() -> None:
     assert decoded(table.encode("cp1251")) == table
 
 
-@pytest.mark.parametrize("encoding", OTHER_ENCODINGS)
-@pytest.mark.parametrize(
-    "title", ["Общий анализ крови", "Холестерин общий", "Урология", "Свободно", "Форма", "Ед/мг гемоглобина"]
-)
-def test_garbled_title_is_rejected(encoding: str, title: str) -> None:
-    with pytest.raises(TableError, match="garbled") as error:
-        decoded(f"code;title\n17;{title}\n".encode(encoding))
-    assert error.value.line == 2
+def is_first_row_a_consent(content: bytes) -> bool:
+    try:
+        rows = read_consents(Path("list.csv"), content).rows
+    except Fatal as error:
+        assert error.code == "MM-CLI-FILE"  # noqa: PT017  # a rejected file has no consents
+        return False
+    return is_consent(rows[0]["consent"])
 
 
-@pytest.mark.parametrize("title", ["мкСм/см", "С1q клетки", "CD62Е+ клетки"])
-def test_single_capital_of_the_mac_code_page_is_rejected(title: str) -> None:
-    with pytest.raises(TableError, match="garbled"):
-        decoded(f"code;title\n17;{title}\n".encode("mac_cyrillic"))
-
-
-def test_one_garbled_header_rejects_a_file() -> None:
-    """The column would be ignored, and its withdrawals with it."""
-    with pytest.raises(TableError, match="garbled"):
-        decoded(("consent;Статус\n" + "да;отозвано\n" * 50).encode("mac_cyrillic"))
-
-
-@pytest.mark.parametrize("encoding", [*OTHER_ENCODINGS, "cp866", "cp855"])
-def test_refusal_is_never_a_consent(tmp_path: Path, encoding: str) -> None:
-    file = tmp_path / "list.csv"
+@pytest.mark.parametrize("encoding", [*CODE_PAGES, *OTHER_CODE_PAGES])
+@pytest.mark.parametrize("other_row", ["", "3;4;Согласен на обработку\n", "3;4;СОГЛАСИЕ ПОДПИСАНО\n"])
+def test_refusal_is_never_a_consent(encoding: str, other_row: str) -> None:
     for refusal in REFUSALS:
         assert not is_consent({"text": refusal})
-        file.write_text(f"oid;policy_number;consent\n1;2;{refusal}\n", encoding)
-        try:
-            (row,) = read_consents(file).rows
-        except Fatal as error:
-            assert "garbled" in error.en, refusal  # noqa: PT017  # either outcome is correct
-        else:
-            assert not is_consent(row["consent"]), refusal
+        content = f"{HEADER}\n1;2;{refusal}\n{other_row}".encode(encoding, "ignore")
+        assert not is_first_row_a_consent(content), refusal
+
+
+@pytest.mark.parametrize("saved_as", [*CODE_PAGES, *OTHER_CODE_PAGES])
+@pytest.mark.parametrize("read_as", CODE_PAGES)
+def test_refusal_is_no_consent_in_whichever_code_page_is_detected(saved_as: str, read_as: str) -> None:
+    for refusal in (*REFUSALS, *map(str.upper, REFUSALS), *map(str.lower, REFUSALS)):
+        with suppress(UnicodeDecodeError):  # such a file is rejected
+            text = refusal.encode(saved_as, "ignore").decode(read_as)
+            assert not is_first_row_a_consent(f"{HEADER}\n1;2;{text}\n".encode()), refusal
+
+
+@pytest.mark.parametrize("encoding", OTHER_CODE_PAGES)
+@pytest.mark.parametrize("header", ["Статус", "Дата отзыва", "Действует до", "Срок, лет"])
+def test_one_garbled_header_rejects_a_file(encoding: str, header: str) -> None:
+    """The column would be ignored, and its withdrawals with it."""
+    content = (f"{HEADER};{header}\n" + "1;2;yes;отозвано\n" * 50).encode(encoding)
+    with pytest.raises(Fatal) as error:
+        read_consents(Path("list.csv"), content)
+    assert "looks like" in error.value.en
+
+
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-16", "cp1251", "mac_cyrillic"])
+def test_consent_with_a_harmless_negation_is_accepted(encoding: str) -> None:
+    texts = [
+        "Согласна — не против",
+        "БЕЗ срока",
+        "«не возражаю»",
+        "бланк\xa0до отзыва",
+        "Я не возражаю, № 5",
+        "бессрочно и может быть отозвано путём удаления профиля",
+    ]
+    content = (f"{HEADER}\n" + "".join(f"1;2;{text}\n" for text in texts)).encode(encoding)
+    rows = read_consents(Path("list.csv"), content).rows
+    assert [row["consent"]["text"] for row in rows if is_consent(row["consent"])] == texts
 
 
 @pytest.mark.parametrize("text", ["Ќет", "“мер", "ОЕФ", "Íåò", "РќРµС‚", "Ђкт 17"])

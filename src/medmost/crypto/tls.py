@@ -1,6 +1,7 @@
 """TLS client contexts that accept the certificates of private authorities."""
 
 import ssl
+from contextlib import suppress
 from functools import cache
 from typing import Final
 
@@ -8,14 +9,32 @@ VERIFY_FLAGS: Final = ssl.VERIFY_X509_TRUSTED_FIRST | ssl.VERIFY_X509_PARTIAL_CH
 
 
 def client_context(cafile: str | None = None) -> ssl.SSLContext:
-    """Create a context that trusts the CAs in `cafile`, or else those of the machine.
+    """Create a context that trusts the CAs in `cafile`, or else those of the machine and `SSL_CERT_FILE`.
 
     An intermediate CA can be the trust anchor. The strict mode is off, because it rejects private CAs
     without a key usage extension.
     """
     context = ssl.create_default_context(cafile=cafile)
     context.verify_flags = VERIFY_FLAGS
+    if cafile is None:
+        _load_replaced_bundle(context)
     return context
+
+
+def trust_machine(context: ssl.SSLContext) -> ssl.SSLContext:
+    """Make a library's own context accept every certificate that `client_context` does, and return it."""
+    context.verify_flags = VERIFY_FLAGS
+    context.load_default_certs()
+    _load_replaced_bundle(context)
+    return context
+
+
+def _load_replaced_bundle(context: ssl.SSLContext) -> None:
+    """Load the machine's bundle if OpenSSL has loaded `SSL_CERT_FILE` in its place."""
+    paths = ssl.get_default_verify_paths()
+    if paths.cafile != paths.openssl_cafile:
+        with suppress(OSError):  # Debian may have only a directory of CAs, which OpenSSL still searches
+            context.load_verify_locations(paths.openssl_cafile)
 
 
 @cache

@@ -1,18 +1,16 @@
 """Keys in Vault or OpenBao, used for encryption and signing through the transit secrets engine."""
 
 import base64
-import ssl
 from collections.abc import Callable
 from http import HTTPStatus
 from typing import Any, Final, NamedTuple
 
 import requests
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PublicKey
-from requests.adapters import HTTPAdapter
 
 from medmost.crypto.master_key import KeyUnavailable, ServiceKey, service_denied, unavailable_error
+from medmost.crypto.requests_session import open_session
 from medmost.crypto.signing_key import PublicKey, read_public
-from medmost.crypto.tls import VERIFY_FLAGS
 from medmost.translation import gettext as _
 
 TIMEOUT_SECONDS: Final = 10.0
@@ -69,16 +67,13 @@ class VaultKey(ServiceKey):
         if address.namespace:
             headers["X-Vault-Namespace"] = address.namespace
         try:
-            with requests.Session() as session:
-                session.trust_env = False  # ignore proxies, .netrc and CA bundles in the environment
-                session.mount("https://", _PrivateCaAdapter())
+            with open_session(address.ca) as session:
                 response = session.request(
                     "GET" if body is None else "POST",
                     f"{address.url}/v1/{address.mount}/{action}/{address.key}",
                     json=body,
                     headers=headers,
                     timeout=TIMEOUT_SECONDS,
-                    verify=address.ca or True,
                     allow_redirects=False,
                 )
             payload = response.json()
@@ -138,12 +133,3 @@ class VaultSigningKey:
     def _wrong_key_type(self) -> KeyUnavailable:
         name = self._vault.address.key
         return service_denied(_(t"the key {name} cannot sign: it must be of type ed25519 or ecdsa-p256"))
-
-
-class _PrivateCaAdapter(HTTPAdapter):
-    """Verifies as `tls.client_context` does. Each request's `verify` supplies the trusted CAs."""
-
-    def init_poolmanager(self, *args: Any, **options: Any) -> None:
-        context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-        context.verify_flags = VERIFY_FLAGS
-        super().init_poolmanager(*args, ssl_context=context, **options)

@@ -31,13 +31,14 @@ def request_timestamp(url: str, body: bytes) -> bytes:
     """
     import requests  # imported lazily, because it is slow to import and rarely needed
 
+    from medmost.crypto.requests_session import open_session
+
     digest = hashlib.sha256(body).digest()
     nonce = secrets.randbits(63)
     imprint = {"hash_algorithm": {"algorithm": "sha256"}, "hashed_message": digest}
     request = TimeStampReq({"version": 1, "message_imprint": imprint, "nonce": nonce, "cert_req": True})
     try:
-        with requests.Session() as session:
-            session.trust_env = False  # ignore proxies, .netrc and CA bundles from the environment
+        with open_session() as session:
             http_response = session.post(
                 url,
                 data=request.dump(),

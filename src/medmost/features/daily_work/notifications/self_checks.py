@@ -6,6 +6,7 @@ from typing import Final
 import aiohttp
 import structlog
 
+from medmost.crypto.tls import default_https_context
 from medmost.features.daily_work.notifications.state import Event
 
 log = structlog.get_logger("medmost.notify")
@@ -45,7 +46,10 @@ async def send_heartbeat_request(url: str) -> bool:
     """
     timeout = aiohttp.ClientTimeout(total=TIMEOUT_SECONDS)
     try:
-        async with aiohttp.ClientSession(timeout=timeout) as session, session.get(url) as response:
+        async with (
+            aiohttp.ClientSession(timeout=timeout) as session,
+            session.get(url, ssl=default_https_context()) as response,
+        ):
             succeeded = response.status < 400
     except (aiohttp.ClientError, TimeoutError, OSError) as error:
         log.warning("heartbeat request failed", why=type(error).__name__)

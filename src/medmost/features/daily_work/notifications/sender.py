@@ -2,9 +2,13 @@
 
 import asyncio
 import copy
-from functools import lru_cache
+import ssl
+from collections.abc import Callable
+from contextvars import ContextVar
+from functools import cache, lru_cache, wraps
 from typing import Any, Final
 
+from medmost.crypto.tls import trust_machine
 from medmost.features.daily_work.notifications.apprise_urls import load_plugin
 from medmost.features.daily_work.notifications.attempts import capture_apprise_warnings, current_attempt
 from medmost.features.daily_work.notifications.mail import send_email
@@ -28,6 +32,7 @@ RECIPIENT_ATTRIBUTES: Final = (
     "target_users",
 )
 """The attributes in which Apprise plugins store the recipients of a URL."""
+_is_sending = ContextVar("is_sending", default=False)
 
 
 async def apprise_send(url: str, title: str, body: str, recipient: str = "") -> bool:
@@ -95,4 +100,27 @@ def _send(url: str, title: str, body: str, recipient: str) -> bool:
         return True
     client = apprise.Apprise(asset=plugin.asset)
     client.add(plugin)
-    return bool(client.notify(title=title, body=body, body_format=apprise.NotifyFormat.TEXT))
+    _adapt_tls_contexts()
+    with _is_sending.set(True):
+        return bool(client.notify(title=title, body=body, body_format=apprise.NotifyFormat.TEXT))
+
+
+@cache
+def _adapt_tls_contexts() -> None:
+    """Give the TLS contexts that Apprise creates medmost's trust. Those of other callers stay as they are.
+
+    Apprise takes no context. A bundle of CAs is not enough, because its strict mode would still reject a CA
+    without a key usage extension.
+    """
+    import urllib3.connection
+
+    def adapted(create: Callable[..., ssl.SSLContext]) -> Callable[..., ssl.SSLContext]:
+        @wraps(create)
+        def create_context(*args: Any, **options: Any) -> ssl.SSLContext:
+            context = create(*args, **options)
+            return trust_machine(context) if _is_sending.get() else context
+
+        return create_context
+
+    for module, name in ((urllib3.connection, "create_urllib3_context"), (ssl, "create_default_context")):
+        setattr(module, name, adapted(getattr(module, name)))

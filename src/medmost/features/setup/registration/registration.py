@@ -12,6 +12,7 @@ from typing import Any
 import aiohttp
 import orjson
 
+from medmost.crypto.tls import default_https_context
 from medmost.domain.errors import Fatal, Refused, Transient
 from medmost.domain.record import SYSTEM_NAMES
 from medmost.features.setup.registration.certificate_request import same_key
@@ -76,7 +77,7 @@ class _RegistrationClient:
             data = None if body is None else orjson.dumps(body)
             headers = {"Content-Type": "application/json"}
             async with self._session.request(
-                method, self._base + path, data=data, headers=headers
+                method, self._base + path, data=data, headers=headers, ssl=default_https_context()
             ) as response:
                 status = response.status
                 raw = await response.read()

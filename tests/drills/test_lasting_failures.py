@@ -11,10 +11,12 @@ import pytest
 
 from drills.harness import HOUR, IS_FULL, MINUTE
 from drills.outside_parts import FERZL, SMEV, FailingSite, federal_only, is_write
+from medmost.dispatch import run
 from medmost.domain.values.moscow_time import MOSCOW
 from medmost.features.daily_work.notifications.state import Event
 from medmost.features.daily_work.patients.coverage import explain_coverage
 from medmost.features.daily_work.status.cli import print_status
+from medmost.features.federal.documents.schemas import ListOwnDocuments
 from medmost.i18n.routes import describe_stall
 from medmost.terminal.output import out
 
@@ -253,6 +255,29 @@ def test_lasting_failure_is_reported_once_and_ends_by_itself(tmp_path, monkeypat
             site.command("sync")
             site.loop.jump(24 * HOUR)
             site.open_audit_window(minutes=25)
+        site.serve(scenario)
+
+
+@pytest.mark.parametrize(("start", "service"), [(documents, "remd"), (visit_statuses, "fer")])
+def test_pages_show_failing_calls_before_their_incident_opens(tmp_path, start, service):
+    async def shown():
+        overview = (await site.signs()).overview
+        (channel,) = [channel for channel in overview.channels if channel.key == service]
+        queue = await run(site.app, ListOwnDocuments("11223344595"))
+        return channel.state, overview.health == "healthy", queue.is_registry_failing
+
+    async def scenario():
+        finish = await start(site, "down")
+        site.poll()
+        await asyncio.sleep(5 * MINUTE)
+        assert await shown() == ("Calls are failing", False, service == "remd")
+        assert (site.notifications, (await site.signs()).status.stalled_routes) == ([], [])
+        site.fail(service, None)
+        await finish()
+        await asyncio.sleep(MINUTE)
+        assert (await shown())[::2] == ("No incidents", False)
+
+    with FailingSite.create(tmp_path, services=federal_only()) as site:
         site.serve(scenario)
 
 

@@ -68,3 +68,19 @@ def test_rejections_count_once_for_each_patient():
     streak = VISITS.rejected(1.0, "RULE", 7)
     assert streak.rejected(2.0, "RULE", 7) == streak
     assert (streak.failures, streak.rejected(2.0, "RULE", 8).failures) == (1, 2)
+
+
+def test_route_is_failing_from_its_first_failure_unless_a_record_may_be_the_cause():
+    assert (RESULTS.is_failing, failing(1).is_failing, failing(1).succeeded(1).is_failing) == (
+        False,
+        True,
+        False,
+    )
+    doubtful = RESULTS.failed(100, "MM-SYS-DOWN", 1, may_be_bad_record=True)
+    assert not doubtful.is_failing
+    assert failing(1, 1).failed(100, "MM-SYS-DOWN", 1, may_be_bad_record=True).is_failing
+
+
+def test_paused_route_and_awaited_verdict_are_not_failing():
+    assert not failing(1).held(100, is_held=True).is_failing
+    assert not failing(1, streak=Streak(Route(RouteName.REMD, is_confirmation=True))).is_failing

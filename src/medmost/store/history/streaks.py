@@ -32,6 +32,12 @@ def stalled(tx: Transaction) -> list[Streak]:
     return [streak for streak in load(tx).values() if streak.cause is not None]
 
 
+def failing_since(tx: Transaction) -> dict[str, float]:
+    """Return since when the calls on each type of route have been failing, with or without an incident."""
+    failing = (streak for streak in load(tx).values() if streak.is_failing)
+    return {streak.route.name: streak.since for streak in sorted(failing, key=lambda streak: -streak.since)}
+
+
 def update(tx: Transaction, seen: Streak, change: Change) -> None:
     """Apply a change to the current streak. Nothing is locked or written unless it would alter `seen`."""
     if change(seen) == seen:

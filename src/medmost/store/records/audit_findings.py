@@ -140,6 +140,10 @@ def due(tx: Transaction, now: float, limit: int) -> list[StoredFinding]:
     return [StoredFinding(*row) for row in tx.execute(query, (now, limit))]
 
 
+def count_opened(tx: Transaction) -> int:
+    return int(tx.execute(f"SELECT COUNT(*) FROM {OPENED}").fetchone()[0])
+
+
 def count_in_sync_pairs(tx: Transaction) -> dict[str, int]:
     """Return the number of pairs of each kind that have an opened finding although their state is `level`."""
     query = (

@@ -74,6 +74,10 @@ def print_status(result: Status) -> None:
     if result.unsigned:
         message = _("Documents awaiting a doctor's signature: {count}. Details: medmost documents list")
         out.print(message.format(count=result.unsigned), style="yellow")
+    if result.not_final:
+        out.print(_(t"Records that wait for the clinic to finalize them: {result.not_final}"))
+    if result.open_findings:
+        out.print(_(t"Open audit findings: {result.open_findings}. Details: medmost tasks"), style="yellow")
     if code := result.commits_stalled:
         message = _("The database does not commit, so nothing is read or sent: {code}")
         out.print(message.format(code=code), style="bold red")

@@ -246,13 +246,16 @@ def _channel_activity(
 ) -> dict[str, ChannelActivity]:
     context = engine.context
     activity = {}
+    failing = streaks.failing_since(tx)
     for service in context.federal_services:
         last_ok = channel_successes.last(tx, service)
         queues = [
             kind.behind for name, kind in kinds.items() if context.declared_kind(name).channel == service
         ]
         activity[service] = ChannelActivity(
-            last_ok=None if last_ok is None else _iso(last_ok), queued=sum(queues) if queues else None
+            last_ok=None if last_ok is None else _iso(last_ok),
+            failing_since=_iso(failing[service]) if service in failing else None,
+            queued=sum(queues) if queues else None,
         )
     return activity
 
@@ -298,6 +301,8 @@ def stored_status(
         "deliveries": Deliveries(**deliveries.pending(tx)),
         "decided_conflicts": conflicts.decided_count(tx),
         "unsigned": documents.count_unsigned(tx) if with_refs else 0,  # pages have it in the menu
+        "not_final": deliveries.count_not_final(tx),
+        "open_findings": audit_findings.count_opened(tx),
         "upgrade_steps": upgrade_steps.count_unfinished(tx) if with_refs else 0,  # no page shows it
         "linked_citizens": link_counts.linked_citizens(tx),
         "paused": paused,

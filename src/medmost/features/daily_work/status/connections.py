@@ -51,16 +51,21 @@ def channel_connections(status: Status, lang: Lang) -> list[Connection]:
 def _channel_connection(status: Status, service: str, lang: Lang) -> Connection:
     activity = status.channel_activity.get(service, ChannelActivity())
     last_ok = parse(activity.last_ok)
+    failing_since = parse(activity.failing_since)
     failure = None
     if service in status.channels_without_address:
         failure = Label("Address not configured")
     elif any(entry.route in SERVICES[service] for entry in status.stalled_routes):
         failure = Label("Failing")
+    elif failing_since:
+        failure = Label("Calls are failing")
     elif service == RouteName.REMD and status.rejected_organizations:
         failure = Label("Rejects a clinic")
     normal = Label("No incidents") if last_ok or activity.queued else Label("Not used yet")
     last_success = short_time(last_ok, lang) if last_ok else Label("none yet").text(lang)
     facts = [(Label("Last success").text(lang), last_success)]
+    if failing_since:
+        facts.append((Label("Failing since").text(lang), short_time(failing_since, lang)))
     if activity.queued is not None:
         facts.append((Label("Queued").text(lang), format_number(activity.queued, lang)))
     return Connection(

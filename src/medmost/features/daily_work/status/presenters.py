@@ -137,7 +137,9 @@ def build_overview(
     running = status.healthy and not reasons
     tasks = status.tasks
     current_concerns = concerns(status, attention, lang, titles)
-    health = _overall_health(status, running, bool(current_concerns or tasks.open or tasks.outdated_copies))
+    is_failing = any(activity.failing_since for activity in status.channel_activity.values())
+    has_concerns = bool(current_concerns or is_failing or tasks.open or tasks.outdated_copies)
+    health = _overall_health(status, running, has_concerns)
     label = health
     if health == "questions" and not tasks.open:
         label = "warnings"

@@ -11,7 +11,7 @@ from medmost.operations.base import LocalizedText, Request, operation
 from medmost.operations.results import DisconnectedClinics
 from medmost.operations.rights import Right
 
-BLOCKING = (PairState.BEHIND, PairState.REFUSED, PairState.AMBIGUOUS, PairState.QUARANTINED)
+BLOCKING = (PairState.REFUSED, PairState.AMBIGUOUS, PairState.QUARANTINED)
 
 
 class SystemStatus(Struct, kw_only=True):
@@ -154,10 +154,12 @@ class RejectedOrganization(Struct, kw_only=True):
 class ChannelActivity(Struct, kw_only=True):
     """The last successful exchange with a federal service, and the queued records of its data types.
 
-    `last_ok` is an ISO 8601 time in UTC, accurate to a minute. `queued` is None for FERZL.
+    `last_ok` is an ISO 8601 time in UTC, accurate to a minute. `failing_since` is set while calls fail, even
+    before they open an incident. `queued` is None for FERZL.
     """
 
     last_ok: str | None = None
+    failing_since: str | None = None
     queued: int | None = None
 
 
@@ -180,6 +182,8 @@ class Status(Struct, kw_only=True):
     template_errors: list[TemplateFailure] = []
     rejected_organizations: list[RejectedOrganization] = []
     unsigned: int = 0  # the documents that await a doctor's signature
+    not_final: int = 0  # the waiting deliveries whose records the clinic has not finalized
+    open_findings: int = 0  # the differences that an audit has found and nobody has repaired
     linked_citizens: int | None = None  # with a consent in force; None until counted after an upgrade
     upgrade_steps: int = 0  # the unfinished ones
     channels: list[str] = []  # the federal services in use
@@ -191,14 +195,13 @@ def is_in_sync(status: Status) -> bool:
     """Return whether no delivery, connection or review is pending, and no pair is out of date or blocked.
 
     Conflicts, invalid records and foreign records are ignored, because they are expected to wait for an
-    operator.
+    operator. So are preliminary results, because a laboratory nearly always has some.
     """
-    if any(kind.is_scanning for kind in status.kinds.values()):
+    kinds = status.kinds.values()
+    if any(kind.is_scanning or any(getattr(kind, state) for state in BLOCKING) for kind in kinds):
         return False
-    no_deliveries = not any(structs.astuple(status.deliveries))
-    return no_deliveries and not any(
-        getattr(kind, state) for kind in status.kinds.values() for state in BLOCKING
-    )
+    pending = max(sum(structs.astuple(status.deliveries)), sum(kind.behind for kind in kinds))
+    return pending <= status.not_final
 
 
 @operation("status", Right.OPEN)
@@ -206,7 +209,8 @@ class ShowStatus(Request[Status]):
     """Get the synchronization status"""
 
     def exit_code(self, response: Status) -> int:
-        return 0 if response.healthy and is_in_sync(response) and not response.stale_lists else 1
+        needs_action = not response.healthy or response.stale_lists or response.open_findings
+        return 1 if needs_action or not is_in_sync(response) else 0
 
 
 class SyncResult(Struct, kw_only=True):

@@ -4,6 +4,7 @@ import hashlib
 from typing import Final, Literal
 
 from medmost.app import App
+from medmost.domain.routes import RouteName
 from medmost.domain.states import DocumentState, Presence, View
 from medmost.features.common.service import record_summary
 from medmost.features.federal.documents.cda.preview import read_preview
@@ -27,6 +28,7 @@ from medmost.store.channels.documents import (
     ReturnReason,
     StoredDocument,
 )
+from medmost.store.history import streaks
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.working_set import WorkingSet
 
@@ -58,6 +60,7 @@ async def list_own_documents(app: App, request: ListOwnDocuments) -> OwnDocument
         return OwnDocuments(
             rows=[_unsigned_row(app, work, document, registered.get(document.pair)) for document in unsigned],
             has_more=len(queue) > MAX_BATCH,
+            is_registry_failing=RouteName.REMD in streaks.failing_since(tx),
             signed=[_signed_row(app, work, document) for document in signed],
         )
 

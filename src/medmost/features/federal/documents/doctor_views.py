@@ -111,6 +111,7 @@ async def _render(
         rows=sorted(map(_row, queue.rows), key=lambda row: not row.needs_attention),
         has_more=queue.has_more,
         signed=queue.signed,
+        is_registry_failing=queue.is_registry_failing,
         has_plugin=has_plugin,
         results=results,
         error=error,

@@ -157,6 +157,7 @@ class OwnDocuments(Struct):
     rows: list[OwnDocument] = []
     has_more: bool = False
     signed: list[SignedDocument] = []
+    is_registry_failing: bool = False  # calls to REMD fail, so the signed documents wait
 
 
 @operation("documents.own", Right.OWN_DOCUMENTS)

@@ -424,6 +424,12 @@ def any_awaits_paper(tx: Transaction) -> bool:
     return tx.execute(query).fetchone() is not None
 
 
+def count_not_final(tx: Transaction) -> int:
+    """Return the number of deliveries that wait for the clinic to finalize their records."""
+    query = f"SELECT COUNT(*) FROM delivery WHERE reason = '{WaitReason.FINAL}' AND state || '' = 'waiting'"
+    return int(tx.execute(query).fetchone()[0])
+
+
 def count_waiting_for(tx: Transaction, reason: str) -> int:
     """Return the number of deliveries that are waiting for this reason."""
     query = "SELECT COUNT(*) FROM delivery WHERE state = 'waiting' AND side IN (?, ?) AND reason = ?"

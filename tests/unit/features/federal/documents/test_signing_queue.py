@@ -7,6 +7,8 @@ import pytest
 
 from medmost.domain.errors import Fatal, Refused
 from medmost.domain.states import DocumentState
+from medmost.features.daily_work.status.collect import current_status
+from medmost.features.daily_work.status.schemas import ShowStatus
 from medmost.features.federal.documents import signing_queue
 from medmost.features.federal.documents.dictionaries.loader import import_dictionary
 from medmost.features.federal.documents.dictionaries.model import Dictionary
@@ -186,6 +188,20 @@ async def test_preliminary_result_becomes_a_document_when_it_is_final(tmp_path: 
         env.emias.edit("result", ref, status="FINAL")
         await deliver(env)
         assert len(await waiting(env)) == 1
+
+
+async def test_status_asks_for_no_action_while_only_a_preliminary_result_waits(tmp_path: Path) -> None:
+    async def verdict() -> tuple[int, int]:
+        status = await current_status(env.engine)
+        return status.not_final, ShowStatus().exit_code(status)
+
+    async with clinic(tmp_path) as env:
+        env.emias.put("result", record("result", status="preliminary"))
+        await deliver(env)
+        assert await verdict() == (1, 0)
+        env.emias.put("vaccination", record("vaccination"))
+        await deliver(env)
+        assert await verdict() == (1, 1), "a signature is due"
 
 
 @pytest.mark.parametrize(

@@ -1,9 +1,12 @@
 """Queries about patients' records that read only unencrypted columns."""
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from typing import Final, NamedTuple
 
+from medmost.domain.states import PairState
 from medmost.operations.results import Coverage
+from medmost.store.records import audit_findings
+from medmost.store.records.indexes import causes
 from medmost.store.records.visible_records import VisibleRecords
 from medmost.store.transaction import Transaction, query_in
 
@@ -22,6 +25,21 @@ def versions(tx: Transaction, numbers: Iterable[bytes]) -> dict[int, tuple[str, 
     query = "SELECT id, kind, e_version, state FROM pair WHERE patient_index IN (?…)"
     rows = query_in(tx, query, (), sorted(numbers))
     return {id_: (kind, version) for id_, kind, version, state in rows if state != "closed"}
+
+
+def problems_first(tx: Transaction, ids: Sequence[int]) -> list[int]:
+    """Sort pairs: wrong copies, other records with a task, those that are not in sync, then the newest."""
+    held = causes.of_pairs(tx, ids)
+    findings = audit_findings.of_pairs(tx, ids)
+    states = dict(query_in(tx, "SELECT id, state FROM pair WHERE id IN (?…)", (), ids))
+
+    def urgency(id_: int) -> tuple[bool, bool, bool, int]:
+        exposed = [item.exposed for item in findings.get(id_, ())] + (
+            [held[id_].exposed] if id_ in held else []
+        )
+        return any(exposed), bool(exposed), states.get(id_) != PairState.IN_SYNC, id_
+
+    return sorted(ids, key=urgency, reverse=True)
 
 
 class Sample(NamedTuple):

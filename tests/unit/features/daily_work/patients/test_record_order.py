@@ -1,0 +1,34 @@
+"""A patient's page starts with the problems, however many records there are."""
+
+from medmost.dispatch import run
+from medmost.features.daily_work.patients import service
+from medmost.features.daily_work.patients.schemas import ShowPatient
+from support.memory.clinic import FIRST
+from support.memory.patients import result
+from support.memory.tasks import clinic
+
+__all__ = ["clinic"]  # fixtures
+
+
+async def test_old_invalid_result_is_on_the_first_page_and_no_record_is_skipped(clinic, monkeypatch):
+    monkeypatch.setattr(service, "PAGE_SIZE", 3)
+    emias = clinic.env.emias
+    invalid = emias.put("result", result(FIRST, "invalid") | {"status": "ODD"})
+    await clinic.sync()
+    newer = [emias.put("result", result(FIRST, f"new-{number}")) for number in range(7)]
+    await clinic.sync()
+    query = "SELECT patient_index FROM pair WHERE kind = 'result' AND e_ref = ?"
+    (policy,) = await clinic.env.database.read(
+        lambda tx: tx.execute(
+            f"SELECT id FROM pair WHERE kind = 'policy' AND patient_index = ({query})",  # noqa: S608  # a constant
+            (invalid,),
+        ).fetchone()
+    )
+
+    pages = [await run(clinic.app, ShowPatient(policy))]
+    while pages[-1].more:
+        pages.append(await run(clinic.app, ShowPatient(policy, pages[-1].more)))
+    refs = [item.record.emias.ref for page in pages for item in page.records]
+    assert (refs[0], len(pages[0].records)) == (invalid, 3)
+    assert len(refs) == len(set(refs))
+    assert set(refs) >= {invalid, *newer}

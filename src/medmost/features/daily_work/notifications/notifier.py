@@ -312,7 +312,24 @@ class Notifier:
         self._preferences, self._refreshed_at = await self._load_preferences(), self._clock()
         state = acknowledged(await self._current_state(), self._preferences.acknowledged)
         silences = self._preferences.silences
-        self._state = reschedule(state, self.recipients, self._night, silences, self._clock())
+        state = reschedule(state, self.recipients, self._night, silences, self._clock())
+        self._state = self._brief_new_contacts(state)
+
+    def _brief_new_contacts(self, state: NotifierState) -> NotifierState:
+        """Queue the open incidents for the contacts that were added after their announcement."""
+        contacts = self.recipients
+        if not state.incidents or state.contacts == contacts.keys():
+            return state
+        added = {id_: person for id_, person in contacts.items() if id_ not in state.contacts}
+        for notification in self._rules.open_notifications(state, self._clock()):
+            # An incident that has started since the contact was added is already queued or sent.
+            told = set(state.notified.get(notification.incident, ()))
+            told |= {
+                entry.to[0] for entry in state.outbox if notification.incident in entry.notification.incidents
+            }
+            untold = {id_: person for id_, person in added.items() if id_ not in told}
+            state = post(state, notification, untold, self._night, self._preferences.silences)
+        return prune_state(msgspec.structs.replace(state, contacts=frozenset(contacts)))
 
     @property
     def recipients(self) -> Mapping[int, Recipient]:

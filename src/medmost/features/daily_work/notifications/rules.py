@@ -138,6 +138,15 @@ class NotificationRules(msgspec.Struct, frozen=True, kw_only=True):
                 state = _with_digest(state, key, updated_digest)
         return state, notifications
 
+    def open_notifications(self, state: NotifierState, now: datetime) -> list[Notification]:
+        """Return the notifications of the incidents that have been announced and have not recovered."""
+        groups = {key: key.partition("|")[0] for key in state.incidents}
+        return [
+            self._build_notification(_text_key(groups[key], incident.event), groups[key], incident.event, now)
+            for key, incident in state.incidents.items()
+            if incident.announced and incident.recovered_at is None
+        ]
+
     def _handle_start(
         self, group: str, incident: OngoingIncident | None, event: Event
     ) -> tuple[OngoingIncident | None, list[Notification]]:

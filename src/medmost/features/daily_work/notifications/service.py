@@ -309,6 +309,8 @@ async def _check_destination(app: App, url: str) -> None:
 
 def _validate_contact(app: App, request: SaveContact) -> ConsoleContact:
     """Validate the request and return the contact that it describes."""
+    if request.events is not None and not request.events:
+        raise _contact_error(_("select at least one event"))
     fields = {
         name: value
         for name in Recipient.__struct_fields__

@@ -177,6 +177,8 @@ class NotifierState(msgspec.Struct, frozen=True, kw_only=True):
     outbox: tuple[QueuedNotification, ...] = ()
     notified: dict[str, tuple[int, ...]] = msgspec.field(default_factory=dict, name="told")
     """The IDs of the contacts notified of each incident. Only they receive its recovery notification."""
+    contacts: frozenset[int] = frozenset()
+    """The IDs of the contacts that have been offered the open incidents."""
 
 
 def encode(state: NotifierState) -> bytes:

@@ -9,7 +9,7 @@ from litestar import Response, get, post
 from litestar.response import Redirect
 
 from medmost.auth.roles import NOTICES, STATE, Right
-from medmost.config.settings import ONLY_IF_NAMED
+from medmost.config.settings import EVENTS, ONLY_IF_NAMED
 from medmost.domain.errors import MedmostError
 from medmost.domain.values.contacts import CONTACT_METHODS
 from medmost.features.common.views import kinds_of
@@ -34,6 +34,7 @@ from medmost.web.rendering import render_screen
 
 TEXT_FIELDS: Final = ("name", "after", "least", *CONTACT_METHODS)
 MULTILINE_FIELDS: Final = ("urls", "duty")
+DEFAULT_EVENTS: Final = [event for event in EVENTS if event not in ONLY_IF_NAMED]
 """Contact form fields that contain one entry per line."""
 TEST_TIMEOUT_SECONDS: Final = 8.0
 
@@ -84,7 +85,7 @@ async def _render_page(
         removals=dict(zip(names, effects, strict=False)),
         edits=dict(zip(names, effects[len(names) :], strict=True)),
         silence_token=secrets.token_hex(8),
-        default_events=[event for event in rules.events if event not in ONLY_IF_NAMED],
+        default_events=DEFAULT_EVENTS,
         kinds=await kinds_of(ports),
         test_results=test_results,
         error=error,
@@ -137,7 +138,8 @@ async def contact(request: WebRequest, ports: Ports) -> Response[str] | Redirect
     is_edit = form.get("act") == "edit"
     remove_urls = "remove_urls" in form
     keep_urls = is_edit and not (entered["urls"] or remove_urls)
-    operation = SaveContact(**entered, is_new=not is_edit, keep_urls=keep_urls)
+    events = None if entered["events"] == DEFAULT_EVENTS else entered["events"]  # they follow a new release
+    operation = SaveContact(**entered | {"events": events}, is_new=not is_edit, keep_urls=keep_urls)
     return await _submit(
         request, ports, operation, entered | {"is_edit": is_edit, "remove_urls": remove_urls}
     )

@@ -7,6 +7,7 @@ import pytest
 
 from medmost.config.settings import NotificationSettings
 from medmost.features.daily_work.notifications.service import check_duty
+from medmost.features.daily_work.notifications.views import DEFAULT_EVENTS
 from support.console.action_cases.accounts import with_mail
 from support.console.actions import Click, find_form, open_page
 from support.console.server import Client, console_env
@@ -18,10 +19,18 @@ pytestmark = [
 ]
 
 
-async def add_contact(client: Client, **fields: str) -> tuple[int, str]:
+async def add_contact(client: Client, events=DEFAULT_EVENTS, **fields: str) -> tuple[int, str]:
     form = {"name": "Анна", "least": "warning", "after": "0", "_csrf": client.csrf_token} | fields
+    form = [*form.items(), *(("events", event) for event in events)]
     async with client.session.post("/notices/contacts", data=form) as response:
         return response.status, await response.text()
+
+
+async def test_contact_without_events_is_rejected(tmp_path: Path) -> None:
+    async with console_env(tmp_path) as env, env.browser("senior") as client:
+        _, page = await add_contact(client, events=(), urls="json://example.org")
+        assert "select at least one event" in page or "выберите хотя бы одно событие" in page
+        assert "Анна" not in str((await env.operate("notices.rules"))[1]["people"])
 
 
 async def test_contact_with_only_email_is_notified(tmp_path: Path) -> None:

@@ -481,6 +481,29 @@ async def test_removed_contact_loses_its_queue() -> None:
     assert await harness.notifier.undelivered() == []
 
 
+@pytest.mark.parametrize("is_restarted", [False, True])
+async def test_contact_added_during_an_outage_is_told_of_it_and_of_its_end_once(is_restarted) -> None:
+    harness = NotifierHarness()
+    await harness.emit("unreachable")
+    await harness.advance(20)
+    added = {
+        1000: Recipient(name="Новый", urls=("duty://new",)),
+        1001: Recipient(name="Диски", urls=("duty://disk",), events=("disk",)),
+    }
+    harness.preferences = NotifyPreferences(people=added)
+    if is_restarted:
+        harness.restart()
+    await harness.advance(20)
+    harness.restart()
+    await harness.advance(20)
+    await harness.emit("reachable")
+    await harness.advance(CALM_SECONDS + 60, step=30)
+    titles = ["medmost: ЕМИАС: нет связи", "medmost: ЕМИАС: связь восстановлена"]
+    assert sorted((url, title) for url, title, _ in harness.sent) == [
+        (url, title) for url in ("duty://new", "duty://one") for title in titles
+    ]
+
+
 async def test_hanging_addresses_do_not_delay_the_result_of_a_test() -> None:
     class Hanging(NotifierHarness):
         async def send(self, url: str, title: str, body: str) -> bool:

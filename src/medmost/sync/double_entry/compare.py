@@ -12,6 +12,7 @@ from medmost.domain.states import Hold, Presence
 from medmost.store.controls import comparisons, trials
 from medmost.store.controls.comparisons import VOID, WAITING, ComparedValues, EntryComparison
 from medmost.store.controls.trials import Trial
+from medmost.store.history.monthly_counts import Figure, Key
 from medmost.store.records import pairs
 from medmost.store.records.pairs import PairRow
 from medmost.sync.double_entry.expected_write import ComparedEntry, close, compare_entry, invalid_field_names
@@ -47,7 +48,10 @@ def record_entry(
     if previous_presence == Presence.NEVER:
         undo_false_match(work, row, observation.side)
     pending = None
-    for comparison in comparisons.unresolved_for_pair(work.tx, row.pair.id):
+    unresolved = comparisons.unresolved_for_pair(work.tx, row.pair.id)
+    if observation.side is Side.EMIAS and any(item.source is Side.GOSUSLUGI for item in unresolved):
+        _count_entered_request(work, row, before, previous_presence)
+    for comparison in unresolved:
         if comparison.verdict != WAITING:
             names = _uncovered_fields(names, comparison, comparison.differing)
             _compare_again(work, row, comparison, observation)
@@ -73,6 +77,25 @@ def record_entry(
             if previous_presence != Presence.HERE
             else "update",
         )
+
+
+def _count_entered_request(work: UnitOfWork, row: PairRow, before: Fields | None, presence: Presence) -> None:
+    """Count a citizen's booking or cancellation for the monthly report when staff enter it in EMIAS."""
+    kind = work.context.declared_kind(row.pair.kind)
+    if not kind.is_appointment or kind.channel == "fer":  # the hub's calls have their own counts
+        return
+
+    def stands(fields: Fields | None) -> bool:
+        return fields is not None and not kind.key_released(fields)
+
+    at_clinic, at_portal = (
+        state.presence == Presence.HERE and stands(state.current)
+        for state in (row.pair.emias, row.pair.gosuslugi)
+    )
+    if presence == Presence.NEVER and at_clinic:
+        work.confirmed_writes.entered[Key(Figure.BOOKINGS)] += 1
+    elif stands(before) and not (at_clinic or at_portal):
+        work.confirmed_writes.entered[Key(Figure.CANCELLATIONS)] += 1
 
 
 def is_exempt(work: WorkingSet, row: PairRow) -> bool:

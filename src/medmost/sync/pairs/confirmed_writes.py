@@ -51,6 +51,8 @@ class ConfirmedWrites:
 
     def __init__(self) -> None:
         self._writes: dict[tuple[int, Side], _Write] = {}
+        self.entered = Counter[Key]()
+        """The citizens' requests that staff have entered at the clinic in medmost's place."""
 
     def watch(self, pair: Pair, side: Side, sent: Sent, queued_at: float) -> None:
         cancels = sent.op == "delete" or sent.fields.get(STATUS) == CANCELLED
@@ -63,7 +65,7 @@ class ConfirmedWrites:
 
     def take_counts(self, context: Context, now: float) -> Counter[Key]:
         """Return the counts of the writes that have been confirmed since the last call."""
-        counts = Counter[Key]()
+        counts, self.entered = self.entered, Counter()
         for (id_, side), write in list(self._writes.items()):
             if not write.was_applied(write.pair.side(side)):
                 continue

@@ -41,10 +41,10 @@ async def list_pending(app: App, request: ListPending) -> PendingPage:
                 person=people.get(row.pair.id, ""),
                 about=_summary(slot, clinic),
                 clinic=clinics.get(organization(slot), ""),
-                moved_from=_summary(row.pair.emias.current or {}, clinic) if action == "move" else [],
+                moved_from=_summary(moved_from, clinic) if moved_from else [],
                 values=portal_values(app.context.mappings[row.pair.kind], row.pair),
             )
-            for row, action, slot, __ in shown
+            for row, action, slot, __, moved_from in shown
         ]
         return PendingPage(rows, len(requests), end if end < len(requests) else None)
 

@@ -12,24 +12,30 @@ from medmost.domain.horizon import starts_at
 from medmost.domain.kinds import DOUBLE_ENTRY_KINDS
 from medmost.domain.pair import Pair
 from medmost.domain.record import Fields, Side
+from medmost.domain.rollout.criteria import ComparisonVerdict
 from medmost.domain.rollout.double_entry import organization
+from medmost.domain.states import Presence
 from medmost.features.rollout.double_entry import store
 from medmost.features.rollout.double_entry.schemas import PendingAction, PortalValue
 from medmost.mapping.compiler import KindMapping
 from medmost.mapping.preview import found_at
-from medmost.store.controls import stages
+from medmost.store.controls import comparisons, stages
 from medmost.store.records.pairs import PairRow
 from medmost.sync.pairs.consents.authorization import Access, authorize
 from medmost.sync.pairs.working_set import WorkingSet
 
 
 class CitizenRequest(NamedTuple):
-    """A change at the portal. `slot` is the appointment to book, or the clinic's appointment to cancel."""
+    """A change at the portal. `slot` is the appointment to book, or the clinic's appointment to cancel.
+
+    `moved_from` is the clinic's appointment that a move replaces.
+    """
 
     row: PairRow
     action: PendingAction
     slot: Fields
     starts_at: float
+    moved_from: Fields | None = None
 
 
 def pending_requests(work: WorkingSet, kinds: Sequence[str], clinic: str) -> list[CitizenRequest]:
@@ -63,15 +69,35 @@ def _request_of(work: WorkingSet, row: PairRow) -> CitizenRequest | None:
     if situation is None:
         return None
     action: PendingAction
+    moved_from = None
     if situation.action is Action.CANCEL:
         action = "cancel"
         slot = row.pair.emias.current
     elif situation.action is Action.SEND and situation.portal.phase is Phase.BOOKED:
-        action = "move" if situation.clinic.stands else "book"
+        moved_from = (row.pair.emias.current or {}) if situation.clinic.stands else _mistyped_entry(work, row)
+        action = "book" if moved_from is None else "move"
         slot = row.pair.gosuslugi.current
     else:
         return None
-    return CitizenRequest(row, action, slot, starts_at(kind, slot) or 0.0) if slot else None
+    return CitizenRequest(row, action, slot, starts_at(kind, slot) or 0.0, moved_from) if slot else None
+
+
+def _mistyped_entry(work: WorkingSet, row: PairRow) -> Fields | None:
+    """Return the visit that staff have entered for a booking, if a clerk has found its time to be wrong."""
+    for comparison in comparisons.unresolved_for_pair(work.tx, row.pair.id):
+        if comparison.verdict != ComparisonVerdict.EMIAS:
+            continue
+        partner = comparisons.values_of(work.tx, work.context.cipher, comparison).partner
+        for entry in work.context.load_pairs(work.tx, [partner] if partner else []).values():
+            visit = entry.pair.emias.current
+            is_single = (entry.pair.emias.presence, entry.pair.gosuslugi.presence) == (
+                Presence.HERE,
+                Presence.NEVER,
+            )
+            is_own = is_single and entry.patient_index == row.patient_index  # else, the number is mistyped
+            if is_own and visit and not work.context.kind(row.pair.kind).key_released(visit):
+                return visit
+    return None
 
 
 def portal_values(mapping: KindMapping, pair: Pair) -> list[PortalValue]:

@@ -14,6 +14,7 @@ from medmost.features.daily_work.status.collect import current_status
 from medmost.features.daily_work.status.schemas import ShowShift
 from medmost.features.daily_work.status.shift_service import show_shift
 from medmost.store.history import events, monthly_counts
+from support.console.actions import open_page
 from support.console.page_text import visible_text
 from support.console.server import ConsoleEnv, console_env
 
@@ -192,3 +193,10 @@ async def test_overview_and_metric_give_the_linked_citizens(env: ConsoleEnv) -> 
     async with env.browser("viewer") as client:
         page = (await client.request("GET", "/?lang=en"))[1].decode()
     assert re.search(r"Linked citizens:\s+2\b", visible_text(page))
+
+
+async def test_each_export_button_submits_the_period_that_is_selected_beside_it(tmp_path):
+    async with console_env(tmp_path) as env, env.browser("senior") as client:
+        page = await open_page(client, "/shift")
+    exports = page.xpath("//form[.//button[@value='csv']]")
+    assert [form.xpath(".//select/@name | .//input/@name") for form in exports] == [["hours"], ["month"]]

@@ -16,6 +16,8 @@ from medmost.features.rollout.double_entry.cli import _print_entry
 from medmost.features.rollout.double_entry.schemas import Entry
 from medmost.features.rollout.double_entry.store import unsent_appointments
 from medmost.store.controls import stages
+from medmost.store.history import monthly_counts
+from medmost.store.history.monthly_counts import Figure, Key, month_of
 from support.console.front_desk import CLINIC, DAY, OTHER_CLINIC, FrontDesk, front_desk, slot
 from support.memory.visits import ANNA
 
@@ -67,6 +69,37 @@ async def test_booking_move_and_cancellation_are_listed_until_entered(desk: Fron
     await desk.edit(EMIAS, visit, status="cancelled")
     assert await actions(desk) == []
     assert len(await desk.comparisons("equal")) == 3
+
+
+async def test_monthly_report_counts_the_requests_that_staff_have_entered(desk: FrontDesk) -> None:
+    async def counted() -> tuple[int, int]:
+        month = month_of(desk.env.context.clock.now())
+        totals = await desk.env.database.read(lambda tx: monthly_counts.totals(tx, month))
+        return totals.get(Key(Figure.BOOKINGS), 0), totals.get(Key(Figure.CANCELLATIONS), 0)
+
+    await desk.book(EMIAS, 12)  # the front desk's own booking
+    await desk.book(PORTAL, 12)
+    booking = await desk.book(PORTAL)
+    assert await counted() == (0, 0)
+    visit = await desk.book(EMIAS)
+    for side, ref in ((PORTAL, booking), (EMIAS, visit)):
+        await desk.edit(side, ref, **slot(11))
+    assert await counted() == (1, 0)
+    for side, ref in ((PORTAL, booking), (EMIAS, visit)):
+        await desk.edit(side, ref, status="cancelled")
+    assert await counted() == (1, 1)
+
+
+async def test_booking_that_was_entered_at_a_wrong_time_must_be_moved(desk: FrontDesk) -> None:
+    await desk.book(PORTAL)
+    visit = await desk.book(EMIAS, 11)
+    await desk.expire_grace_period()
+    (comparison,) = await desk.comparisons("undecided")
+    await desk.server.operate("entries.judge", ids=[comparison.id], verdict="emias")
+    (row,) = await pending(desk)
+    assert (row["action"], row["moved_from"][-1]) == ("move", slot(11)["starts_at"])
+    await desk.edit(EMIAS, visit, **slot(10))
+    assert await actions(desk) == []
 
 
 async def test_cancellation_precedes_a_booking_of_the_same_time(desk: FrontDesk) -> None:

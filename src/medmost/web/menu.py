@@ -55,7 +55,7 @@ OWN_PAGES: Final[dict[Role, tuple[str, ...]]] = {
     Role.SECURITY: ("/journal", "/notices", "/tasks", "/", "/help"),
     Role.AUDITOR: ("/journal", "/runs", "/", "/help"),
 }
-"""The pages of each role, starting with its start page. Its other pages are collapsed."""
+"""The pages of each role, starting with its start page. Other pages are collapsed, or a doctor's omitted."""
 Entry = tuple[str, str, bool]
 """A page's path and label, and whether it is the current page."""
 Group = tuple[str, list[Entry]]
@@ -85,6 +85,8 @@ def split_menu(user: SignedInUser, groups: list[Group]) -> tuple[list[Entry], li
     """Divide a menu into the role's own pages and the collapsed rest."""
     own = OWN_PAGES[user.role]
     by_path = {page[0]: page for _, pages in groups for page in pages}
+    if user.role is Role.DOCTOR:  # a doctor only signs, and has no use for the operators' pages
+        groups = []
     others = [(title, [page for page in pages if page[0] not in own]) for title, pages in groups]
     return [by_path[path] for path in own if path in by_path], [group for group in others if group[1]]
 

@@ -100,10 +100,11 @@ def test_check_reports_missing_guarantees(tmp_path: Path) -> None:
         return [finding.en for finding in unsupported_guarantees(config)]
 
     assert findings("") == []
-    assert any(
-        "FHIR server: The system does not support conditional writes" in finding
-        for finding in findings("fhir-r4")
-    )
+    assert findings("fhir-r4")
+    assert not any("conditional writes" in finding for finding in findings("fhir-r4")), "it sends If-Match"
+    (tmp_path / "systems").mkdir()
+    (tmp_path / "systems/old.yaml").write_text("system: old\nextends: fhir-r4\nchange: {guard: read}\n")
+    assert any("does not support conditional writes" in finding for finding in findings("old"))
 
 
 @pytest.mark.parametrize(

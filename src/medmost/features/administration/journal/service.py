@@ -10,6 +10,7 @@ from typing import Any, Final
 import orjson
 
 from medmost.app import App
+from medmost.auth.store import list_accounts
 from medmost.crypto.signing_key import as_pem
 from medmost.domain.errors import Fatal, Transient
 from medmost.features.administration.journal import checkpoints
@@ -48,9 +49,10 @@ async def list_journal(app: App, request: ListJournal) -> JournalPage:
     The cursor is a time, so a page never ends between entries that have the same time. It can therefore be
     longer than `limit`.
     """
+    actor = request.actor
     filters = {
         "act": request.act or None,
-        "actor": request.actor or None,
+        "actor": await app.database.read(lambda tx: _actor_named(tx, actor)) if actor else None,
         "correlation_id": request.way or None,
     }
     limit = max(1, min(request.limit, MAX_PAGE_SIZE))
@@ -77,6 +79,12 @@ async def list_journal(app: App, request: ListJournal) -> JournalPage:
         return JournalPage(newest(tx, last, before, _ALL), last if newest(tx, since, last, 1) else None)
 
     return await app.database.read(read)
+
+
+def _actor_named(tx: Transaction, typed: str) -> str:
+    """Return the user whose name differs only in case from a typed one, or else that name itself."""
+    names = [account.name for account in list_accounts(tx) if account.name.casefold() == typed.casefold()]
+    return names[0] if len(names) == 1 else typed
 
 
 def _without_reason(entry: dict[str, Any]) -> dict[str, Any]:

@@ -69,5 +69,6 @@ def annotate_similar(tx: Transaction, app: App, lines: Iterable[ConflictLine]) -
             groups_by_field[line.kind, line.field] = group_similar(tx, app, line.kind, line.field)
         groups = groups_by_field[line.kind, line.field]
         line.alike = len(groups.get(app.conflict_signatures.get(line.id, ""), ()))
-        correct_side = detect_typo(line.gosuslugi, line.emias)[1]
-        line.likely = correct_side.value if correct_side else ""
+        typo, correct_side = detect_typo(line.gosuslugi, line.emias)
+        # Only the patient's passport says whether a name has «ё».
+        line.likely = correct_side.value if correct_side and typo != "yo" else ""

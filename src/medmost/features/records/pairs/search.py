@@ -1,6 +1,7 @@
 """Find records by a policy number, a SNILS, or an identifier from a list or a remote system."""
 
 import re
+from itertools import chain
 from typing import Final
 
 from medmost.app import App
@@ -64,12 +65,14 @@ def find_pair_ids(tx: Transaction, app: App, name: str) -> list[int]:
 
 def _find_by_document_number(tx: Transaction, app: App, number: str) -> list[int]:
     """Return the personal records whose whole natural key, or whose document's UID, is `number`."""
-    document = documents.by_uid(tx, app.context.cipher, number)
-    ids = [document.pair] if document else []
+    spellings = sorted({number, number.lower(), number.upper()})  # the indexes cannot ignore case
+    ids = [
+        document.pair for text in spellings if (document := documents.by_uid(tx, app.context.cipher, text))
+    ]
     for name, mapping in app.context.mappings.items():
         if mapping.kind.personal and len(mapping.kind.key) == 1:
-            index = app.context.cipher.blind(f"key {name}", number)
-            ids += pairs.ids_by_keys(tx, name, [index]).get(index, [])
+            indexes = [app.context.cipher.blind(f"key {name}", text) for text in spellings]
+            ids += sorted(chain.from_iterable(pairs.ids_by_keys(tx, name, indexes).values()))
     return ids
 
 

@@ -94,7 +94,8 @@ def _check_doctors(tx: Transaction, app: App) -> CheckFinding:
     if not count:
         return general_finding(DOCTORS, message)
     advice = _(
-        "find them with medmost documents list, and run medmost user add NAME --role doctor --snils SNILS"
+        "run medmost user add NAME --role doctor --snils SNILS for each doctor who signs; once documents are "
+        "created, medmost documents list names their doctors"
     )
     return general_finding(DOCTORS, message, "warning", advice)
 

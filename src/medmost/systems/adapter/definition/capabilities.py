@@ -73,7 +73,9 @@ def _write_limits(system: SystemFile) -> Iterator[Message]:
         return
     if not system.can_delete:
         yield _("`delete` is not defined, so a deletion in the other system is held for an operator.")
-    if "read" in (system.change.guard, system.delete.guard):
+    # A FHIR server gets a conditional deletion. The read before it is for those that ignore the condition.
+    has_blind_deletion = system.delete.guard == "read" and "If-Match" not in system.delete.headers
+    if system.change.guard == "read" or has_blind_deletion:
         yield _(
             "The system does not support conditional writes (guard: read), so a change that a user saves "
             "between the read and the write is overwritten."

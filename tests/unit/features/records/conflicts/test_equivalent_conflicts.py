@@ -36,6 +36,13 @@ async def group_sizes(env: ConsoleEnv) -> list[int]:
     return [row["alike"] for row in (await env.operate("conflicts.page", values=True))[1]["rows"]]
 
 
+async def test_name_without_a_latin_letter_is_probably_correct(tmp_path: Path) -> None:
+    async with console_env(tmp_path) as env:
+        await create_conflicts(env, ("Пeтрова", "Петрова"), ("Орлова", "Oрлова"))
+        rows = (await env.operate("conflicts.page", values=True))[1]["rows"]
+        assert [row["likely"] for row in rows] == ["emias", "gosuslugi"]
+
+
 async def test_one_decision_resolves_all_equivalent_conflicts(tmp_path: Path) -> None:
     async with console_env(tmp_path, undo_seconds=10) as env:
         await create_conflicts(
@@ -43,7 +50,7 @@ async def test_one_decision_resolves_all_equivalent_conflicts(tmp_path: Path) ->
         )
         assert await group_sizes(env) == [2, 2, 1, 1]
         rows = (await env.operate("conflicts.page", values=True))[1]["rows"]
-        assert [row["likely"] for row in rows] == ["emias", "emias", "", "gosuslugi"]
+        assert [row["likely"] for row in rows] == [""] * 4, "only a passport says whether a name has «ё»"
         assert {row["alike"] for row in (await env.operate("conflicts.page"))[1]["rows"]} == {0}
         _, batch = await env.operate("conflicts.resolve_alike", id=rows[0]["id"], take="emias", undo=True)
         assert (batch["state"], batch["result"]["done"], await group_sizes(env)) == ("done", 2, [1, 1])

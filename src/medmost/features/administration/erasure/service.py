@@ -223,7 +223,9 @@ def _build_certificate(tx: Transaction, app: App, request: ErasePerson) -> Erasu
     now = app.context.clock.now()
     number = parse.policy_number(request.policy) or request.policy
     scope, known = _find_patient(tx, app, number)
-    consents = links.all_for_patients(tx, cipher, scope.numbers)
+    consents = msgspec.to_builtins(links.all_for_patients(tx, cipher, scope.numbers), str_keys=True)
+    for consent in consents:
+        del consent["withdrawal_reason"]  # the certificate outlasts the erasure
     history = sorted(
         {entry for pair in known for entry in journal.pair_history(tx, pair, MAX_HISTORY_ENTRIES)}, key=_at
     )
@@ -240,7 +242,7 @@ def _build_certificate(tx: Transaction, app: App, request: ErasePerson) -> Erasu
         records={
             kind_title(app, kind)["ru"]: count for kind, count in sorted(Counter(known.values()).items())
         },
-        consents=[msgspec.to_builtins(consent, str_keys=True) for consent in consents],
+        consents=consents,
         # Backups made before this time can be decrypted with the database key that was in use then.
         open_copies=datetime.fromtimestamp(now if since is None else since, UTC) if since != 0.0 else None,
         clear_from=datetime.fromtimestamp(now, UTC) + timedelta(days=COPIES_DAYS),

@@ -24,7 +24,8 @@ class Link(Struct, kw_only=True):
 
     `state` is one of `STATES`. A link is `waiting` until EMIAS is available to verify it, and `refused` if
     that verification fails, with the reason in `refusal`. A `suspended` link sends nothing, for the reason in
-    `suspension`. `paper` is missing if the consent was given online.
+    `suspension`. `paper` is missing if the consent was given online. `withdrawal_reason` is the text that a
+    user entered when revoking the link.
     """
 
     id: int
@@ -35,6 +36,7 @@ class Link(Struct, kw_only=True):
     refusal: dict[str, str] | None = None
     suspension: dict[str, str] | UnsetType = UNSET
     paper: PaperConsent | UnsetType = UNSET
+    withdrawal_reason: str | UnsetType = UNSET
 
 
 class LinkEvidence(Struct):

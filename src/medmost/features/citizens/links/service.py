@@ -27,7 +27,6 @@ from medmost.features.citizens.links.schemas import (
     Revoked,
     RevokeLink,
 )
-from medmost.features.common.service import append_journal_entry
 from medmost.features.records.pairs.identity import describe_identity
 from medmost.features.records.pairs.search import patients_with_snils
 from medmost.logging import mask_user_text
@@ -104,6 +103,8 @@ def _line(link: links.StoredLink, *, values: bool = False) -> Link:
         refusal=link.rejection,
         paper=paper_of(link, values=values) or UNSET,
     )
+    if link.withdrawal_reason and (values or viewer_may(Right.LINKS)):
+        line.withdrawal_reason = link.withdrawal_reason
     if link.suspension is not None:
         line.state = "suspended" if link.state == "active" else link.state
         line.suspension = {"code": link.suspension.value, "ru": link.suspension.ru, "en": link.suspension.en}
@@ -246,12 +247,14 @@ async def confirm_link(app: App, request: ConfirmLink) -> Link:
 async def revoke_link(app: App, request: RevokeLink) -> Revoked:
     """Revoke a link. Raises Fatal MM-LINK-NONE if no active link has this ID."""
     consequences = consequences_of(terms_of(app.config, app.context.mappings))
-    receipt = partial(store_receipt, link_id=request.id, consequences=consequences)
-    if not await withdraw_durably(app.context, app.database, request.id, request.actor, receipt):
+
+    def store_details(tx: Transaction) -> None:
+        store_receipt(tx, request.id, consequences)
+        if reason := mask_user_text(request.reason.strip()[:500]):
+            links.set_withdrawal_reason(tx, app.context.cipher, request.id, reason)
+
+    if not await withdraw_durably(app.context, app.database, request.id, request.actor, store_details):
         raise Fatal("MM-LINK-NONE", _(t"there is no active link {request.id}"))
-    if reason := mask_user_text(request.reason.strip()[:500]):
-        entry = {"act": "link.reason", "actor": request.actor, "link": request.id, "reason": reason}
-        await app.database.write(lambda tx: append_journal_entry(tx, app, entry))
     return Revoked(request.id)
 
 

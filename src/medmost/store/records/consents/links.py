@@ -50,6 +50,9 @@ class StoredLink(msgspec.Struct, kw_only=True):
     """The account on a child's paper consent, if it is not the child's (see `links.families`)."""
     scope: Scope | None = None
     """None for a paper consent, whose recipients are `legal.paper_recipients`."""
+    withdrawal_reason: str = ""
+    """A user's free text, which may describe the patient. It must not be copied to anything that outlasts an
+    erasure."""
 
     @property
     def listed_account(self) -> str:
@@ -282,6 +285,10 @@ def _encrypt_body(cipher: Cipher, policy: bytes, body: dict[str, Any]) -> bytes:
     return cipher.encrypt("link", cipher.stable_index(policy).hex(), policy, msgspec.json.encode(body))
 
 
+def _decrypt_body(cipher: Cipher, policy: bytes, body: bytes) -> Any:
+    return orjson.loads(cipher.decrypt("link", cipher.stable_index(policy).hex(), policy, body))
+
+
 def any_active(tx: Transaction) -> bool:
     """Return whether any link is active."""
     return tx.execute("SELECT 1 FROM link WHERE state = 'active' LIMIT 1").fetchone() is not None
@@ -417,7 +424,7 @@ def _read(
 def _decrypt_row(row: tuple[Any, ...], cipher: Cipher) -> StoredLink:
     id_, state, policy, body, consent_hash, created_at, revoked_at = row[:7]
     policy_pair, suspension, for_minor, suspended_at, scope = row[7:]
-    payload = orjson.loads(cipher.decrypt("link", cipher.stable_index(policy).hex(), policy, body))
+    payload = _decrypt_body(cipher, policy, body)
     return StoredLink(
         id=id_,
         state=state,
@@ -442,6 +449,7 @@ def _decrypt_row(row: tuple[Any, ...], cipher: Cipher) -> StoredLink:
         death_dismissed=payload.get("death_dismissed", False),
         representative=payload.get("representative"),
         scope=decode_scope(scope),
+        withdrawal_reason=payload.get("withdrawal_reason", ""),
     )
 
 
@@ -532,6 +540,13 @@ def revoke(tx: Transaction, id_: int, at: float) -> bytes | None:
         row = tx.execute(query, (at, id_)).fetchone()
     tx.execute("DELETE FROM policy_check WHERE link = ?", (id_,))
     return row[0] if row else None
+
+
+def set_withdrawal_reason(tx: Transaction, cipher: Cipher, id_: int, reason: str) -> None:
+    """Add the reason to a revoked link's body, which is encrypted with the patient's key."""
+    policy, body = tx.execute("SELECT policy_index, body FROM link WHERE id = ?", (id_,)).fetchone()
+    payload = _decrypt_body(cipher, policy, body) | {"withdrawal_reason": reason}
+    tx.execute("UPDATE link SET body = ? WHERE id = ?", (_encrypt_body(cipher, policy, payload), id_))
 
 
 def set_scope(tx: Transaction, id_: int, scope: Scope) -> None:

@@ -75,7 +75,7 @@ class SignedInUser(msgspec.Struct, frozen=True, kw_only=True):
     Attributes:
         csrf: The token that must accompany every state-changing request of this session.
         fresh: Whether the user authenticated recently.
-        organization: OID of the only clinic whose lists and figures the user can view. Empty means all.
+        organization: OID of the only clinic whose lists and figures a clerk can view. Empty means all.
     """
 
     name: str

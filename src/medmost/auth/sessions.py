@@ -90,6 +90,7 @@ class Auth:
 
         Raises:
             Fatal MM-USER-LOCKED: There were too many failed attempts for this name in the last 15 minutes.
+            Refused MM-USER-CLINIC: The credentials are valid, but the account is locked.
         """
         account = await self._admit(name, address)
         is_active = account is not None and account.disabled_at is None
@@ -107,12 +108,23 @@ class Auth:
         return await self._create_session(name, self._now())
 
     async def _admit(self, name: str, address: str) -> accounts.UserAccount | None:
-        """Wait for the throttle, and return the account. A new password or a reset factor ends a lockout."""
+        """Wait for the throttle, and return the account."""
         read = partial(accounts.by_name, name=name)
         if account := await self._database.read(read):
-            self._throttle.note_credentials(name, (account.password, account.second_factor is None))
+            self._note_credentials(account)
         await self._throttle.admit(name, address)
         return await self._database.read(read)  # it may have changed during the wait
+
+    def _note_credentials(self, account: accounts.UserAccount) -> None:
+        """End a lockout if the account has got a new password, or its second factor was reset."""
+        self._throttle.note_credentials(account.name, (account.password, account.second_factor is None))
+
+    async def blocked_names(self) -> set[str]:
+        """Return the names that this process blocks for an address after wrong passwords."""
+        if self._throttle.blocked_names():
+            for account in await self._database.read(accounts.list_accounts):
+                self._note_credentials(account)
+        return self._throttle.blocked_names()
 
     async def sign_in_with_provider(self, provider_user: ProviderUser) -> str:
         """Sign in a user authenticated by the OpenID provider and return the token of a new session.
@@ -122,6 +134,7 @@ class Auth:
         Raises:
             Refused MM-OPENID-FACTOR: The role requires a second factor, but the provider did not verify one.
             Refused MM-OPENID-ROLE: None of the user's groups maps to a role, or the account is disabled.
+            Refused MM-USER-CLINIC: The account is locked.
         """
         if provider_user.role in self._second_factor_roles and not provider_user.has_code:
             raise Refused(
@@ -214,7 +227,11 @@ class Auth:
         return name
 
     async def _create_session(self, name: str, now: float, **details: str) -> str:
-        """Create a session, delete expired sessions and return the new token."""
+        """Create a session, delete expired sessions and return the new token.
+
+        Raises:
+            Refused MM-USER-CLINIC: The account is locked.
+        """
         token = secrets.token_urlsafe(32)
         session = accounts.UserSession(
             digest=_digest(token),
@@ -226,6 +243,12 @@ class Auth:
         )
 
         def store_session(tx: Transaction) -> None:
+            if (account := accounts.by_name(tx, name)) and account.is_locked:
+                message = _(
+                    "your account is locked, because only a clerk can be limited to one clinic: "
+                    "ask an administrator to confirm all clinics or to make you a clerk"
+                )
+                raise Refused("MM-USER-CLINIC", message)
             accounts.delete_expired_sessions(tx, now - MAX_SESSION_SECONDS, now - IDLE_TIMEOUT_SECONDS)
             accounts.create_session(tx, session)
             self._write_journal(tx, "sign-in", name, **details)

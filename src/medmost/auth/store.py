@@ -19,7 +19,7 @@ class UserAccount(msgspec.Struct, frozen=True, kw_only=True):
         password: An Argon2id hash in PHC format, or empty if the user signs in through an OpenID provider.
         disabled_at: When the account was disabled, or None if it is enabled.
         subject: The user's identifier at the OpenID provider.
-        organization: OID of the only clinic whose lists and figures the user can view. Empty means all.
+        organization: OID of the only clinic whose lists and figures a clerk can view. Empty means all.
     """
 
     name: str
@@ -32,6 +32,16 @@ class UserAccount(msgspec.Struct, frozen=True, kw_only=True):
     organization: str = ""
     second_factor: bytes | None = None  # encrypted
     snils: bytes | None = None  # of a doctor; encrypted
+
+    @property
+    def is_locked(self) -> bool:
+        """Whether an earlier release has stored a clinic for a role that cannot be limited to one."""
+        return bool(self.organization) and self.role != Role.CLERK
+
+    @property
+    def is_active(self) -> bool:
+        """Whether the account can have a session."""
+        return self.disabled_at is None and not self.is_locked
 
 
 class UserSession(msgspec.Struct, frozen=True, kw_only=True):
@@ -80,14 +90,19 @@ def set_password(tx: Transaction, name: str, password: str) -> None:
 
 
 def set_role(tx: Transaction, account: UserAccount, role: str, snils: bytes | None = None) -> None:
-    """Change the role, effective from the next request. An assigned OID stays, but `all` does not."""
+    """Change the role, effective from the next request.
+
+    A clerk's limit ends with the role. A locked account keeps its clinic as a clerk, and stays locked in any
+    other role that can see the clinics' records or reports.
+    """
     tx.execute("UPDATE account SET role = ?, snils = ? WHERE name = ?", (role, snils, account.name))
-    if role != account.role and account.organization in ("", NO_ORGANIZATION):
+    keeps_clinic = account.is_locked and role not in (Role.ADMIN, Role.DOCTOR)
+    if role != account.role and not keeps_clinic:
         set_organization(tx, account.name, default_organization(role))
 
 
 def set_organization(tx: Transaction, name: str, organization: str) -> None:
-    """Limit an account to one organization from its next request. An empty OID lifts the limit."""
+    """Limit a clerk to one organization from its next request. An empty OID lifts the limit."""
     tx.execute("UPDATE account SET organization = ? WHERE name = ?", (organization, name))
 
 
@@ -121,12 +136,12 @@ def create_session(tx: Transaction, session: UserSession) -> None:
 
 
 def session(tx: Transaction, digest: bytes) -> tuple[UserSession, UserAccount] | None:
-    """Return a session and its account, or None if either is missing or the account is disabled."""
+    """Return a session and its account, or None if either is missing or the account is not active."""
     stored = next(iter(select_rows(tx, UserSession, "console_session", "WHERE digest = ?", (digest,))), None)
     if stored is None:
         return None
     account = by_name(tx, stored.name)
-    return None if account is None or account.disabled_at is not None else (stored, account)
+    return (stored, account) if account is not None and account.is_active else None
 
 
 def touch(tx: Transaction, digest: bytes, at: float) -> None:

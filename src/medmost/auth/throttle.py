@@ -80,6 +80,14 @@ class AttemptThrottle:
         self._failures.pop((name, address), None)
         self._trusted.add((name, address))
 
+    def blocked_names(self) -> set[str]:
+        """Return the names that are locked out for at least one address."""
+        return {
+            name
+            for name, address in list(self._failures)
+            if address != ANY_ADDRESS and self._recent_failures(name, address) >= MAX_FAILURES_PER_ADDRESS
+        }
+
     def _recent_failures(self, name: str, address: str) -> int:
         recent = [
             failed_at

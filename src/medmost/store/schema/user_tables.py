@@ -77,7 +77,7 @@ account = Table(
     Column("created_at", Float, nullable=False),
     Column("created_by", String, nullable=False),
     Column("disabled_at", Float),
-    # OID of the only organization whose double-entry records a clerk can see
+    # OID of the only organization whose double-entry records a clerk can see. It locks any other role.
     Column("organization", String, nullable=False, server_default=""),
     Column("subject", String),  # OpenID issuer and subject; NULL if the user logs in with a password
     Column("second_factor", LargeBinary),  # encrypted secret for the authenticator app

@@ -52,7 +52,7 @@ class UserChange(msgspec.Struct, forbid_unknown_fields=True, kw_only=True):
 
     role: Role | None = None
     snils: Short = ""  # accompanies the role `doctor`
-    organization: Short = ""  # accompanies a role: an OID, or `all` to lift the limit
+    organization: Short = ""  # accompanies a role: a clerk's OID, or `all`
     password: Short | None = None
     disabled: bool | None = None
     # False resets the second factor if the phone and recovery codes are lost.

@@ -10,6 +10,7 @@ from medmost.auth.roles import Role
 from medmost.auth.store import NO_ORGANIZATION
 from medmost.features.administration.users.schemas import (
     ALL_ORGANIZATIONS,
+    LIMIT_ENDED,
     MISSING_ORGANIZATION,
     UNKNOWN_ORGANIZATION,
     Account,
@@ -36,7 +37,7 @@ SnilsOption = Annotated[
 ]
 OrganizationOption = Annotated[
     str,
-    typer.Option("--organization", help="OID of the clinic whose lists the user can see, or all"),
+    typer.Option("--organization", help="OID of the clinic whose lists a clerk can see, or all"),
 ]
 RoleOption = Annotated[str | None, typer.Option("--role", help=", ".join(Role))]
 
@@ -106,7 +107,9 @@ def list_(config: Config = None, json: Json = False) -> None:
 def _save_user(config: Path | None, request: AddUser | SetRole, json: bool) -> None:
     """Save an account, and explain on stderr what its clinic limits and from when."""
     exit_code, result = perform(config, request)
-    if request.organization.strip() not in ("", ALL_ORGANIZATIONS):
+    if LIMIT_ENDED in result:
+        err.print(_("The user is no longer a clerk, and now sees all clinics."), style="yellow")
+    if request.role == Role.CLERK and request.organization.strip() not in ("", ALL_ORGANIZATIONS):
         message = _("The clinic limits lists and figures. A search still finds the patients of all clinics.")
         err.print(message)
     if MISSING_ORGANIZATION in result:
@@ -160,10 +163,14 @@ def print_users(rows: list[Account]) -> None:
         status = localized(_("disabled")) if user.disabled else ""
         if user.expected_login and not user.disabled:
             status = localized(_(t"awaits the first OpenID sign-in of {user.expected_login}"))
+        if user.locked and not user.disabled:
+            status = localized(_("locked: set the role clerk, or confirm with --organization all"))
         role = f"{ROLE_LABELS[lang()].get(user.role, user.role)} ({user.role})"
         if user.organization == NO_ORGANIZATION:
             role += ", " + localized(_("no clinic is assigned"))
         elif user.organization:
             role += ", " + localized(_(t"double entry: {user.organization}"))
+        if user.snils:
+            role += ", " + localized(_(t"SNILS {user.snils}"))
         users_table.add_row(user.name, role, at(user.since), user.by, status)
     out.print(users_table)

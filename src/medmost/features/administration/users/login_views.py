@@ -88,10 +88,10 @@ async def sign_in(request: WebRequest, ports: Ports) -> Response[str] | Redirect
         password = str(form.get("password", ""))
         second_factor_code = str(form.get("code", ""))
         token = await ports.auth.sign_in(name, password, client_address(request), second_factor_code)
-    except Fatal as error:
+    except (Fatal, Refused) as error:
         token = None
         error_message = error.en if page_language(request) == "en" else error.ru
-        status = 429
+        status = 403 if isinstance(error, Refused) else 429
     if token is None:
         return _render_form(
             request, ports, next_url, name=name, error_message=error_message, status_code=status

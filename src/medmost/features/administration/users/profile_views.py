@@ -3,9 +3,11 @@
 import re
 from typing import Any, Final
 
+import segno
 from litestar import Response, get, post
 from litestar.exceptions import ClientException, PermissionDeniedException
 from litestar.response import Redirect
+from markupsafe import Markup
 
 from medmost.auth import second_factor
 from medmost.auth.roles import OWN, SignedInUser
@@ -33,6 +35,7 @@ async def _render_page(
     """
     user = current_user(request)
     secret = second_factor.new_secret(secret)
+    uri = second_factor.provisioning_uri(secret, user.name)
     factor = await ports.auth.get_second_factor(user)
     return render_screen(
         request,
@@ -40,7 +43,8 @@ async def _render_page(
         error=error,
         recovery_codes=recovery_codes,
         secret=" ".join(re.findall("....", secret)),
-        provisioning_uri=second_factor.provisioning_uri(secret, user.name),
+        provisioning_uri=uri,
+        qr_code=Markup(segno.make_qr(uri).svg_inline(scale=4, light="white")),  # noqa: S704  # only paths
         has_authenticator=bool(factor.secret),
         authenticator_effect=second_factor.authenticator_effect(factor),
         passkeys=[(key, second_factor.passkey_removal_effect(factor, key.id)) for key in factor.passkeys],

@@ -10,15 +10,21 @@ MISSING_ORGANIZATION = "organization"
 """The key of a result that reports a clerk without a clinic."""
 UNKNOWN_ORGANIZATION = "unknown_organization"
 """The key under which a result reports that the saved clinic is unknown."""
+LIMIT_ENDED = "all_clinics"
+"""The key of a result that reports that a clerk has got another role, which sees all clinics."""
 
 
 class Account(Struct, kw_only=True):
+    """A console account. It is `locked` if it has an `organization` but is not a clerk."""
+
     name: str
     role: str
     since: str
     by: str
     disabled: bool
+    locked: bool
     organization: str
+    snils: str  # of a doctor
     expected_login: str = ""  # the OpenID login name whose first sign-in this account awaits
 
 
@@ -34,7 +40,7 @@ class AddUser(WriteOperation[dict[str, str]]):
     name: str
     role: str
     password: str
-    organization: str = ""
+    organization: str = ""  # only for a clerk
     snils: str = ""  # required for a doctor
 
 
@@ -60,7 +66,7 @@ class SetRole(WriteOperation[dict[str, str]]):
     name: str
     role: str
     snils: str = ""  # required for a doctor
-    organization: str = ""  # an OID, or `all` to lift the limit; if empty, the limit is unchanged
+    organization: str = ""  # a clerk's OID, or `all`; if empty, a clerk's limit is unchanged
     is_new: bool = False  # only prepare an account for OpenID, and refuse a name that exists
 
 

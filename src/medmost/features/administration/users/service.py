@@ -11,6 +11,7 @@ from medmost.domain.errors import Fatal
 from medmost.domain.values import normalize, parse
 from medmost.features.administration.users.schemas import (
     ALL_ORGANIZATIONS,
+    LIMIT_ENDED,
     MISSING_ORGANIZATION,
     UNKNOWN_ORGANIZATION,
     Account,
@@ -61,6 +62,7 @@ async def add_user(app: App, request: AddUser) -> dict[str, str]:
     """Create an account. Raise `Fatal` for a duplicate or invalid name, unknown role or weak password."""
     name = request.name
     role = _parse_role(request.role)
+    _require_clerk_for_clinic(role, request.organization)
     organization = request.organization.strip() or accounts.default_organization(role)
     if not NAME.fullmatch(name):
         raise Fatal(
@@ -82,8 +84,10 @@ async def add_user(app: App, request: AddUser) -> dict[str, str]:
     )
 
     def write(tx: Transaction) -> None:
+        lock_exclusive(tx)  # two accounts may get the same SNILS at the same time
         if not accounts.add(tx, account):
             raise _name_taken(name)
+        _require_unique_snils(tx, app, name)
         _write_journal_entry(tx, app, "user.add", request.actor, user=name, role=role.value)
 
     await app.database.write(write)
@@ -124,30 +128,29 @@ async def reset_second_factor(app: App, request: ResetSecondFactor) -> dict[str,
 async def set_role(app: App, request: SetRole) -> dict[str, str]:
     """Set a user's role, SNILS and organization. An OpenID user's role must be the current one.
 
-    With OpenID, an organization for an unknown user prepares the account for the first sign-in.
+    With OpenID, a clerk's organization for an unknown user prepares the account for the first sign-in.
     """
     role = _parse_role(request.role)
     snils = _encrypted_snils(app, request.name, role, request.snils)
+    _require_clerk_for_clinic(role, request.organization)
     organization = _parse_organization(request.organization)
-    only_restricts = bool(organization) and snils is None  # a SNILS gives access to documents
     is_login = 0 < len(request.name.strip()) <= MAX_LOGIN_LENGTH and request.name.isprintable()
 
     def is_unchanged(account: accounts.UserAccount) -> bool:
-        stored, entered = (
-            value and app.context.cipher.decrypt("account", account.name, None, value)
-            for value in (account.snils, snils)
-        )
+        stored, entered = (_decrypted_snils(app, account.name, value) for value in (account.snils, snils))
         return account.role == role and organization in (None, account.organization) and stored == entered
 
-    def write(tx: Transaction) -> accounts.UserAccount:
+    def write(tx: Transaction) -> tuple[str, accounts.UserAccount]:
+        """Return the previous role and the saved account."""
+        lock_exclusive(tx)  # two accounts may get the same SNILS at the same time
         account = accounts.by_name(tx, request.name)
         if account is not None and is_unchanged(account):
             request.confirm(Effect())
-            return account
+            return account.role, account
         if account is not None and request.is_new:
             raise _name_taken(account.name)
         request.confirm(account_effect(tx, app, request))
-        if account is None and only_restricts and is_login and app.config.openid.issuer:
+        if account is None and organization and is_login and app.config.openid.issuer:
             now = app.context.clock.now()
             account = provider_accounts.prepare(tx, request.name, role, by=request.actor, at=now)
         if account is None:
@@ -156,17 +159,22 @@ async def set_role(app: App, request: SetRole) -> dict[str, str]:
             _require_local_account(tx, account.name)
             _require_another_administrator(tx, account.name)
         accounts.set_role(tx, account, role, snils)
+        _require_unique_snils(tx, app, account.name)
         details = {"user": account.name, "role": role.value}
         if organization is not None:
             accounts.set_organization(tx, account.name, organization)
-            details["organization"] = organization or ALL_ORGANIZATIONS
+        saved = accounts.by_name(tx, account.name) or account
+        if organization is not None or (account.organization and not saved.organization):
+            details["organization"] = saved.organization or ALL_ORGANIZATIONS
         _write_journal_entry(tx, app, "user.role", request.actor, **details)
-        return accounts.by_name(tx, account.name) or account
+        return account.role, saved
 
-    account = await app.database.write(write)
+    previous_role, account = await app.database.write(write)
     login = provider_accounts.expected_login(account)
     result = {"changed": account.name, "role": role.value} | ({"expected_login": login} if login else {})
-    is_unassigned = account.organization == accounts.NO_ORGANIZATION
+    if previous_role == Role.CLERK and role is not Role.CLERK:
+        result[LIMIT_ENDED] = account.name
+    is_unassigned = role is Role.CLERK and account.organization == accounts.NO_ORGANIZATION
     return result | await _clinic_warning(app, account.organization if is_unassigned else organization)
 
 
@@ -198,6 +206,7 @@ async def disable_user(app: App, request: DisableUser) -> dict[str, str]:
         if not enable and not request.from_cli:  # a command must be able to lock out any account
             _require_another_administrator(tx, name)
         accounts.disable(tx, name, None if enable else app.context.clock.now())
+        _require_unique_snils(tx, app, name)
         _write_journal_entry(tx, app, "user.enable" if enable else "user.disable", request.actor, user=name)
 
     await app.database.write(write)
@@ -213,7 +222,9 @@ async def list_users(app: App, _: ListUsers) -> list[Account]:
             since=datetime.fromtimestamp(account.created_at, UTC).strftime("%Y-%m-%dT%H:%M:%SZ"),
             by=account.created_by,
             disabled=account.disabled_at is not None,
+            locked=account.is_locked,
             organization=account.organization,
+            snils=_decrypted_snils(app, account.name, account.snils),
             expected_login=provider_accounts.expected_login(account),
         )
         for account in await app.database.read(accounts.list_accounts)
@@ -229,6 +240,28 @@ def _encrypted_snils(app: App, name: str, role: Role, text: str) -> bytes | None
     if not (snils := parse.snils(text)):
         raise Fatal("MM-USER-SNILS", _("a doctor's account requires a valid 11-digit SNILS"))
     return app.context.cipher.encrypt("account", name, None, snils.encode())
+
+
+def _decrypted_snils(app: App, name: str, encrypted: bytes | None) -> str:
+    return app.context.cipher.decrypt("account", name, None, encrypted).decode() if encrypted else ""
+
+
+def _require_unique_snils(tx: Transaction, app: App, name: str) -> None:
+    """Raise `Fatal` (MM-USER-SNILS) if this saved account and another are enabled and have the same SNILS."""
+    account = accounts.by_name(tx, name)
+    if account is None or account.snils is None or not account.is_active:
+        return
+    snils = _decrypted_snils(app, name, account.snils)
+    for other in accounts.list_accounts(tx):
+        if other.name != name and other.is_active and _decrypted_snils(app, other.name, other.snils) == snils:
+            message = _("{name} already has this SNILS: check the number, or disable that account first")
+            raise Fatal("MM-USER-SNILS", message.format(name=other.name))
+
+
+def _require_clerk_for_clinic(role: Role, organization: str) -> None:
+    if role is not Role.CLERK and organization.strip() not in ("", ALL_ORGANIZATIONS):
+        message = _("only a clerk can be limited to a clinic: choose that role, or enter no clinic")
+        raise Fatal("MM-USER-ORGANIZATION", message)
 
 
 def _require_local_account(tx: Transaction, name: str) -> None:

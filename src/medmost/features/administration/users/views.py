@@ -9,6 +9,7 @@ from litestar.response import Redirect
 from medmost.auth.roles import Right, Role
 from medmost.domain.errors import Fatal, MedmostError
 from medmost.features.administration.users.schemas import (
+    LIMIT_ENDED,
     MISSING_ORGANIZATION,
     UNKNOWN_ORGANIZATION,
     AddUser,
@@ -54,8 +55,8 @@ async def _render_page(
         next_cursor=next_cursor,
         roles=list(Role),
         clinics=await ports.run(ListClinicActivity()),
-        has_unknown_clinic=request.query_params.get("clinic") == "unknown",
-        has_no_clinic=request.query_params.get("clinic") == "none",
+        clinic_warning=request.query_params.get("clinic"),
+        blocked=await ports.auth.blocked_names(),
         error=error,
         entered=entered,
     )
@@ -86,6 +87,8 @@ async def user_action(request: WebRequest, ports: Ports) -> Response[str] | Redi
     names = ("name", "role", "password", "organization", "snils")
     entered: dict[str, Any] = {name: str(form.get(name, "")) for name in names}
     action = str(form.get("act", ""))
+    if entered["role"] != Role.CLERK and entered["organization"] == form.get("previous_organization"):
+        entered["organization"] = ""  # the form filled it in, so it is no request for a limit
     prepare = SetRole(
         entered["name"], entered["role"], entered["snils"], entered["organization"], is_new=True
     )
@@ -99,4 +102,5 @@ async def user_action(request: WebRequest, ports: Ports) -> Response[str] | Redi
     confirmation = said(operations[action], "user_prepared" if "expected_login" in result else "user")
     warning = "&clinic=unknown" if UNKNOWN_ORGANIZATION in result else ""
     warning += "&clinic=none" if MISSING_ORGANIZATION in result else ""
+    warning += "&clinic=all" if LIMIT_ENDED in result else ""
     return Redirect(f"/users?said={confirmation}{warning}", status_code=303)

@@ -46,7 +46,7 @@ class ClinicActivity(Struct, kw_only=True):
 class ListClinicActivity(Request[list[ClinicActivity]]):
     """List the activity of each clinic, starting with the clinics that need attention
 
-    `search` is a part of a clinic's name, or its OID. A user who is limited to one clinic gets only that one.
+    `search` is a part of a clinic's name, or its OID. A limited clerk gets only their own clinic.
     """
 
     search: str | None = None

@@ -17,7 +17,7 @@ from medmost.features.daily_work.status.schemas import (
     Traffic,
 )
 from medmost.features.daily_work.status.unsent import count_unlisted
-from medmost.features.daily_work.tasks import grouping, snapshot
+from medmost.features.daily_work.tasks import snapshot
 from medmost.features.records.pairs.schemas import MANUAL_REVIEW_STATES
 from medmost.features.rollout.double_entry import review
 from medmost.features.rollout.double_entry.access import may_review
@@ -65,9 +65,8 @@ async def show_counts(app: App, request: ShowCounts) -> dict[str, int]:
             if kind in kinds
         )
         return {
-            "tasks": grouping.count_at_clinic(latest.tasks, role, request.organization)
-            if request.organization
-            else latest.counts.open_by_role[role],
+            # A clerk's only task, double entry, belongs to no clinic.
+            "tasks": 0 if request.organization else latest.counts.open_by_role[role],
             "drift": open_items["drift"] + open_items["labels"],
             "links": open_items["link"],
             "notices": sum(not incident["acknowledged"] for incident in open_incidents),

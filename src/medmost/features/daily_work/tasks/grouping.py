@@ -322,12 +322,6 @@ def counts(tx: Transaction, tasks: Collection[TaskGroups], now: float, outdated_
     )
 
 
-def count_at_clinic(tasks: Iterable[TaskGroups], role: Role, clinic: str) -> int:
-    """Return the number of a role's open tasks in the list of one clinic."""
-    parts = (summarize(part) for task in tasks if (part := task.at_clinic(clinic)).groups)
-    return sum(task.waiting_until is None and is_for(role, task.parties) for task in parts)
-
-
 def ids_of_held(tx: Transaction, tasks: Iterable[TaskGroups], held: Collection[PairCause]) -> dict[int, str]:
     """Return the task of each held pair that has one."""
     ids = {group[:2]: task.id for task in tasks for group in task.groups}

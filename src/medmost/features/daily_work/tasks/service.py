@@ -256,7 +256,7 @@ async def update_task(app: App, request: UpdateTask) -> Task:
         task = _get_task(tx, app, request.task)
         if request.owner and request.owner != task.owner:
             account = accounts.by_name(tx, request.owner) if request.owner.isprintable() else None
-            if account is None or account.disabled_at is not None:
+            if account is None or not account.is_active:
                 raise Fatal("MM-TASK-INPUT", _("the owner must be an active console user"))
             if not can_work_on(Role(account.role), task.groups.values()):
                 message = _("the role of {name} cannot work on this task: choose another owner")

@@ -71,7 +71,7 @@ _SOURCES: Final = {
     audit_findings.CAUSE: _Source(audit_findings.TASK_ITEMS, "opened_at", "what", exposed="exposed"),
     "defaults": _Source(f"delivery WHERE reason = '{WaitReason.DEFAULTS}'", "first_at"),
     "unsigned": _Source("document WHERE state = 'unsigned'", f"made_at + {OVERDUE_AFTER_SECONDS}"),
-    # A user may be limited to one clinic's double entry, so these tasks list no records.
+    # A clerk may be limited to one clinic's double entry, so these tasks list no records.
     "entry": _Source(
         "comparison WHERE verdict IN ('undecided', 'asked')",
         f"COALESCE(closed_at + {_PATIENCE}, opened_at)",  # a sample has no `closed_at`, and is due at once

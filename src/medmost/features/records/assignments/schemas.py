@@ -29,6 +29,7 @@ class TakeRecord(WriteOperation[Assignment], kw_only=True):
 
     pair: int
     instead_of: Short = ""
+    organization: str = ""  # the only clinic whose records a clerk may take
 
 
 class LetGo(Struct):

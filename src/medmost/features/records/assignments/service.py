@@ -8,7 +8,9 @@ from typing import Any, Final
 
 from medmost.app import App
 from medmost.domain.errors import Fatal
+from medmost.domain.rollout.double_entry import organization
 from medmost.domain.values.moscow_time import MOSCOW
+from medmost.features.common.service import available_fields
 from medmost.features.records.assignments import store as assignments
 from medmost.features.records.assignments.schemas import (
     Assignment,
@@ -37,13 +39,20 @@ async def take_record(app: App, request: TakeRecord) -> Assignment:
     """Assign a record to the current user for an hour, or renew that user's existing assignment.
 
     Raises:
-        Fatal: MM-CLI-NOPAIR if there is no such open pair. MM-RECORD-TAKEN if another user has the record.
+        Fatal: MM-CLI-NOPAIR if there is no such open pair in the user's clinic.
+            MM-RECORD-TAKEN if another user has the record.
     """
     now = app.context.clock.now()
     assignment = assignments.AssignmentRow(request.pair, request.actor, now, now + ASSIGNMENT_SECONDS)
 
+    def is_own(tx: Transaction) -> bool:
+        if not request.organization:
+            return True
+        row = app.context.load_pairs(tx, [request.pair])[request.pair]
+        return organization(available_fields(app, row)) == request.organization
+
     def write(tx: Transaction) -> None:
-        if pairs.still_open(tx, request.pair) is None:
+        if pairs.still_open(tx, request.pair) is None or not is_own(tx):
             raise Fatal("MM-CLI-NOPAIR", _(t"pair {request.pair} does not exist"))
         lock_exclusive(tx)  # two users may submit at the same time
         current = assignments.get_for_pair(tx, request.pair, now)

@@ -1,8 +1,15 @@
-"""Make release 0.12.0 reject the database"""
+"""Keep the clinic limit only for clerks, and make release 0.12.0 reject the database"""
+
+from alembic import op
 
 revision = "0065"
 down_revision = "0064"
 
 
 def upgrade() -> None:
-    """Change no table. The revision is the database's format."""
+    op.execute("UPDATE account SET organization = '' WHERE role IN ('admin', 'doctor')")
+    # In the other roles, a limit now locks the account (`UserAccount.is_locked`), so nobody gains access.
+    op.execute(
+        "DELETE FROM console_session "
+        "WHERE name IN (SELECT name FROM account WHERE role <> 'clerk' AND organization <> '')"
+    )

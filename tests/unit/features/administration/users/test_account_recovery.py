@@ -4,6 +4,7 @@ from collections.abc import AsyncIterator
 from pathlib import Path
 
 import pytest
+import segno
 
 from medmost.auth.throttle import MAX_FAILURES_PER_ADDRESS
 from medmost.domain.errors import Fatal
@@ -74,3 +75,42 @@ async def test_passkey_is_added_only_once(env: ConsoleEnv) -> None:
         for _ in range(2):
             await client.request("POST", "/own/passkey", data={"name": "fourth", "answer": answer})
         assert len((await open_page(client, "/own")).xpath("//form[@action='/own/passkey/remove']")) == 4
+
+
+async def test_doctors_snils_is_shown_and_belongs_to_one_enabled_account(env: ConsoleEnv) -> None:
+    doctor = {"role": "doctor", "snils": "112-233-445 95"}
+    await env.operate("user.role", name="doctor", **doctor)
+    async with env.browser("admin") as client:
+        assert "11223344595" in (await open_page(client, "/users")).xpath("string(//tr[@data-user='doctor'])")
+    with pytest.raises(Fatal, match="MM-USER-SNILS"):
+        await env.operate("user.add", name="second", password=PASSWORD, **doctor)
+    with pytest.raises(Fatal, match="MM-USER-SNILS"):
+        await env.operate("user.role", name="viewer", **doctor)
+    assert [row["name"] for row in (await env.operate("user.list"))[1] if row["snils"]] == ["doctor"]
+    await env.operate("user.disable", name="doctor")
+    await env.operate("user.add", name="second", password=PASSWORD, **doctor)
+    with pytest.raises(Fatal, match="MM-USER-SNILS"):
+        await env.operate("user.disable", name="doctor", enable=True)
+
+
+async def test_blocked_account_is_marked_until_it_gets_a_new_password(env: ConsoleEnv) -> None:
+    async with env.browser("admin") as client:
+
+        async def marked() -> list[str]:
+            page = await open_page(client, "/users")
+            return list(page.xpath("//tr[contains(th, 'blocked after wrong passwords')]/@data-user"))
+
+        for _ in range(MAX_FAILURES_PER_ADDRESS):
+            assert await marked() == []
+            await sign_in(client.session, "viewer", "wrong")
+        assert await marked() == ["viewer"]
+        await env.operate("user.passwd", name="viewer", password="seven green kettles")
+        assert await marked() == []
+
+
+async def test_qr_code_contains_the_key_of_the_page(env: ConsoleEnv) -> None:
+    async with env.browser("viewer") as client:
+        page = await open_page(client, "/own")
+    (uri,) = page.xpath("//a[starts-with(@href, 'otpauth:')]/@href")
+    modules = page.xpath("//*[@aria-label='QR code']//path/@d")[-1]
+    assert f'd="{modules}"' in segno.make_qr(str(uri)).svg_inline()

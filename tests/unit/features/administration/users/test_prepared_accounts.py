@@ -1,4 +1,4 @@
-"""An administrator can limit an OpenID user to a clinic before the first sign-in."""
+"""An administrator can limit an OpenID clerk to a clinic before the first sign-in."""
 
 import json
 from collections.abc import AsyncIterator
@@ -8,6 +8,7 @@ import pytest
 import typer
 from msgspec import structs
 
+from medmost.auth import store as accounts
 from medmost.auth.oidc import ProviderUser
 from medmost.config.settings import OpenIdSettings
 from medmost.domain.errors import Fatal, Refused
@@ -31,9 +32,9 @@ async def prepare(env: ConsoleEnv, name: str, **changes: str) -> dict[str, str]:
     return (await env.operate("user.role", **arguments))[1]
 
 
-async def sign_in(env: ConsoleEnv, subject: str, login: str) -> tuple[str, str]:
+async def sign_in(env: ConsoleEnv, subject: str, login: str, role: str = "clerk") -> tuple[str, str]:
     auth = env.console.state.auth
-    identity = ProviderUser(subject=subject, name=login, role="clerk", proved_at=None, has_code=False)
+    identity = ProviderUser(subject=subject, name=login, role=role, proved_at=None, has_code=False)
     user = await auth.authenticate(await auth.sign_in_with_provider(identity))
     return user.role, user.organization
 
@@ -56,7 +57,9 @@ async def test_clinic_applies_to_the_named_user_from_the_first_sign_in(env: Cons
 
 
 async def test_prepared_account_grants_nothing(env: ConsoleEnv) -> None:
-    await prepare(env, "nina", role="senior")
+    with pytest.raises(Fatal, match="MM-USER-ORGANIZATION"):
+        await prepare(env, "nina", role="senior")
+    await prepare(env, "nina")
     with pytest.raises(Fatal, match="MM-USER-OPENID"):
         await env.operate("user.passwd", name="nina", password="Stand-pult-2", actor="admin")
     async with env.browser("admin") as client:
@@ -74,7 +77,7 @@ async def test_unknown_user_is_otherwise_an_error(env: ConsoleEnv) -> None:
     for changes in (
         {"organization": ""},
         {"organization": "all"},
-        {"role": "doctor", "snils": "11223344595"},
+        {"role": "doctor", "organization": "", "snils": "11223344595"},
     ):
         with pytest.raises(Fatal, match="MM-USER-NONE"):
             await prepare(env, "nina", **changes)
@@ -91,7 +94,7 @@ def test_command_explains_the_limit_on_stderr(
     monkeypatch.setenv("MEDMOST_LANG", "en")
     monkeypatch.setattr(cli, "perform", lambda *_: (0, {"changed": "nina", "expected_login": "nina"}))
     with pytest.raises(typer.Exit):
-        cli.role_(name="nina", role="operator", organization=CLINIC, json=True)
+        cli.role_(name="nina", role="clerk", organization=CLINIC, json=True)
     printed = capsys.readouterr()
     assert json.loads(printed.out)["changed"] == "nina"
     assert "limits lists and figures" in printed.err
@@ -104,3 +107,23 @@ async def test_user_whom_the_provider_makes_a_clerk_has_no_clinic(env: ConsoleEn
     assert await sign_in(env, "1", "nina") == ("clerk", "none")
     await prepare(env, "nina", organization="all")
     assert await sign_in(env, "1", "nina") == ("clerk", "")
+
+
+async def test_limit_ends_when_the_provider_gives_a_clerk_another_role(env: ConsoleEnv) -> None:
+    await prepare(env, "nina")
+    assert await sign_in(env, "1", "nina") == ("clerk", CLINIC)
+    assert await sign_in(env, "1", "nina", "senior") == ("senior", "")
+
+
+@pytest.mark.parametrize(("role", "clinic"), [("clerk", CLINIC), ("admin", ""), ("operator", "")])
+async def test_provider_does_not_open_all_clinics_to_a_locked_account(
+    env: ConsoleEnv, role: str, clinic: str
+) -> None:
+    await sign_in(env, "1", "nina", "viewer")
+    await env.backend.database.write(lambda tx: accounts.set_organization(tx, "nina", CLINIC))
+    for provided in ("viewer", "operator"):
+        with pytest.raises(Refused, match="MM-USER-CLINIC"):
+            await sign_in(env, "1", "nina", provided)
+    if role == "operator":
+        await prepare(env, "nina", role=role, organization="all")
+    assert await sign_in(env, "1", "nina", role) == (role, clinic)

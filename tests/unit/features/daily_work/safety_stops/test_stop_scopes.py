@@ -296,7 +296,7 @@ async def test_stop_lists_the_deletions_sent_before_it_and_the_clinics_behind_it
 
 
 @pytest.mark.parametrize(("own", "status"), [(0, 200), (1, 403)])
-async def test_limited_user_sees_no_counts_of_another_clinics_stop(
+async def test_limited_clerk_sees_no_counts_of_another_clinics_stop(
     tmp_path: Path, own: int, status: int
 ) -> None:
     async with console_env(tmp_path) as env:
@@ -306,8 +306,8 @@ async def test_limited_user_sees_no_counts_of_another_clinics_stop(
         (refs,) = await city.fill(clinics=1, each=9)
         await city.delete(*refs[:8])
         (stop,) = await run(city.app, ListSafetyStops())
-        await env.backend.database.write(lambda tx: accounts.set_organization(tx, "operator", oid(own)))
-        async with env.browser("operator") as client:
+        await env.backend.database.write(lambda tx: accounts.set_organization(tx, "clerk", oid(own)))
+        async with env.browser("clerk") as client:
             listed = (await client.request("GET", "/brakes"))[1]
             assert (await client.request("GET", f"/api/v1/brakes/{stop.id}"))[0] == status
             page_status, page = await client.request("GET", f"/brakes/{stop.id}")

@@ -7,6 +7,7 @@ down_revision = "0064"
 
 
 def upgrade() -> None:
+    op.execute("CREATE INDEX delivery_awaits_final ON delivery (pair) WHERE reason = 'final'")
     op.execute("UPDATE account SET organization = '' WHERE role IN ('admin', 'doctor')")
     # In the other roles, a limit now locks the account (`UserAccount.is_locked`), so nobody gains access.
     op.execute(

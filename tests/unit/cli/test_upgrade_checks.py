@@ -71,13 +71,13 @@ def test_old_sqlite_is_named(monkeypatch: pytest.MonkeyPatch, command: str) -> N
     report_sqlite(monkeypatch, "3.34.1")
     result = CliRunner().invoke(app, command.split())
     assert result.exit_code == 2
-    assert "SQLite 3.34.1, but 3.35 or newer" in " ".join(result.output.split())
+    assert "SQLite 3.34.1, but 3.35.5 or newer" in " ".join(result.output.split())
 
 
 async def test_oldest_supported_sqlite_opens(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    report_sqlite(monkeypatch, "3.34.1")
+    report_sqlite(monkeypatch, "3.35.4")
     with pytest.raises(Fatal, match="MM-STATE-VERSION"):
         await SqliteDatabase(tmp_path / "state.db").open()
     assert not (tmp_path / "state.db").exists()
-    report_sqlite(monkeypatch, "3.35.0")
+    report_sqlite(monkeypatch, "3.35.5")
     await (await SqliteDatabase(tmp_path / "state.db").open()).close()

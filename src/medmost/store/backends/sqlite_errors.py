@@ -8,8 +8,8 @@ from medmost.files.access import reason
 from medmost.translation import EMPTY
 from medmost.translation import gettext as _
 
-MIN_VERSION = (3, 35)
-"""The first version with `RETURNING` and `MATERIALIZED`."""
+MIN_VERSION = (3, 35, 5)
+"""The first version with `RETURNING`, `MATERIALIZED` and a `DROP COLUMN` that cannot corrupt the file."""
 _DAMAGED = {sqlite3.SQLITE_CORRUPT, sqlite3.SQLITE_NOTADB}
 _UNUSABLE = {
     sqlite3.SQLITE_FULL,

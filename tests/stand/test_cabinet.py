@@ -260,6 +260,12 @@ async def test_logout_ends_the_session(client: Client, visitor: Visitor) -> None
     assert (await visitor.open("/cabinet")).path == "/idp/login"
 
 
+async def test_session_ends_with_the_esia_session(visitor: Visitor) -> None:
+    await visitor.enter("anna")
+    await visitor.open("/idp/ext/Logout")
+    assert (await visitor.open("/cabinet")).path == "/idp/login"
+
+
 async def test_reset_invalidates_sessions(client: Client, visitor: Visitor) -> None:
     """Prevent a session from passing to another citizen, because every data set uses the same logins."""
     assert (await visitor.enter("anna")).path == "/cabinet"

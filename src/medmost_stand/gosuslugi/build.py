@@ -17,6 +17,7 @@ from medmost_stand.gosuslugi.certificates import CertificateAuthority
 from medmost_stand.gosuslugi.developer import DeveloperPage
 from medmost_stand.gosuslugi.developer_api import DeveloperApi
 from medmost_stand.gosuslugi.esia.build import build_esia
+from medmost_stand.gosuslugi.esia.login import PORTAL_COOKIE
 from medmost_stand.gosuslugi.esia.portal import PortalLogin
 from medmost_stand.gosuslugi.esia.routes import esia_routes
 from medmost_stand.gosuslugi.esia.settings import EsiaSettings
@@ -97,7 +98,7 @@ def build_gosuslugi(
     exchange = GosuslugiExchange(core.system)
     secret = f"gosuslugi:{credentials.token_secret}".encode()
     sessions = Sessions(
-        "citizen", LOGIN, secret, core.clock, lambda: f"{state.population.people}/{state.population.seed}"
+        PORTAL_COOKIE, LOGIN, secret, core.clock, lambda: f"{state.population.people}/{state.population.seed}"
     )
     screens = PageRenderer(TEMPLATES, sessions)
     authority = CertificateAuthority(core.storage)

@@ -26,6 +26,8 @@ from medmost_stand.gosuslugi.esia.scopes import PERSON_SCOPES
 from medmost_stand.server.call import Call
 
 CONSENTS = "/settings/third-party/agreements/acting"
+PORTAL_COOKIE = "citizen"
+"""The cookie of the portal's session, which ends if the ESIA session ends or is replaced."""
 _MAX_LISTED_USERS = 8
 _EXPIRED_MESSAGE = ("Запрос на вход устарел", "Вернитесь на сайт, с которого пришли, и войдите заново.")
 
@@ -69,6 +71,7 @@ class LoginHandlers:
                 request_id, auth_request, self._parts.grants.session(cookie)
             )
         response.set_cookie(SESSION_COOKIE, cookie, httponly=True, samesite="Lax", path="/")
+        response.del_cookie(PORTAL_COOKIE, path="/")
         return response
 
     async def consent_page(self, call: Call) -> web.Response:
@@ -106,8 +109,8 @@ class LoginHandlers:
     async def logout(self, call: Call) -> web.Response:
         """Handle `GET /idp/ext/Logout`.
 
-        End the session, and redirect to `redirect_url` if it has the same origin as one of the client's
-        registered URIs.
+        End the sessions of ESIA and the portal, and redirect to `redirect_url` if it has the same origin as
+        one of the client's registered URIs.
         """
         request = call.request
         self._parts.grants.log_out(request.cookies.get(SESSION_COOKIE, ""))
@@ -118,6 +121,7 @@ class LoginHandlers:
         else:
             response = self._parts.pages.render_message("Вы вышли", "Сеанс на Госуслугах завершён.")
         response.del_cookie(SESSION_COOKIE, path="/")
+        response.del_cookie(PORTAL_COOKIE, path="/")
         return response
 
     async def consents_page(self, call: Call) -> web.Response:

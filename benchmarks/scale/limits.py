@@ -78,6 +78,7 @@ NOT_RUN: Final = {
     "page /signing/cadesplugin_api.js": "a static file",
     "page /static/{file_path}": "static files",
     "page /link/esia": "needs a code from ESIA, so it runs as a part of /link/login",
+    "page /link/gosuslugi": "ends the citizen's session, and reads nothing",
     "page /link/receipt": "needs a withdrawal by the citizen; /link runs the same search for receipts",
     "page /sign-in/openid": "needs an OpenID provider",
     "page /sign-in/openid/leave": "needs an OpenID provider",

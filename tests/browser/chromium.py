@@ -341,3 +341,9 @@ async def save_translated_screenshots(
             if scroll_to:
                 await tab.locator(scroll_to).evaluate("element => element.scrollIntoView({block: 'end'})")
             await save_screenshot(tab, f"{name}.{lang}")
+
+
+async def follow_link(page: Page, path: str) -> None:
+    """Open a path as a link does. `page.goto` types the address, which ends a citizen's session."""
+    async with page.expect_navigation():
+        await page.evaluate("path => location.assign(path)", path)

@@ -13,6 +13,7 @@ from browser.chromium import (
     MARKS,
     MonitoredBrowser,
     axe_violations,
+    follow_link,
     has_no_overflow,
 )
 from browser.environment import PASSWORD, BrowserEnv
@@ -117,6 +118,8 @@ async def test_citizen_links_a_policy_and_withdraws_consent(env: Environment) ->
     assert result is not None
     await expect(page.get_by_role("heading", name=result["Наименование"]).first).to_be_visible()
     await page.goto(systems.console + "/link")
+    await page.get_by_role("link", name="Войти через Госуслуги").click()
+    await sign_in_with_esia(page, citizen, is_first_time=False)
     await page.get_by_text("Отключить", exact=True).click()
     await page.get_by_role("button", name="Отозвать согласие").click()
     await expect(page.get_by_role("status")).to_contain_text("согласие отозвано")
@@ -203,12 +206,12 @@ async def test_wrong_record_is_reported_reviewed_and_resolved(env: Environment) 
     await task.get_by_role("button", name="Запись чужая").click()
     await expect(console.get_by_text("Решение сохранено")).to_be_visible()
 
-    await page.goto(env.systems.console + "/link")
+    await page.reload()
     outcome = page.locator("[data-report=confirmed]")
     await expect(outcome).to_contain_text("Подтверждено, что запись не ваша")
     await expect(outcome).to_contain_text("<i>Поликлиника</i> исправит запись")
     await inspect(page, "outcome")
-    await page.goto(env.systems.console + "/link/copy?lang=en")
+    await follow_link(page, "/link/copy?lang=en")
     await expect(page.locator("article", has_text="Standard policy")).to_contain_text(number)
     await inspect(page, "copy")
     assert env.browser.errors == []
@@ -232,7 +235,7 @@ async def test_withdrawal_has_a_lasting_printable_receipt(env: Environment) -> N
     for name, text in (("stops", "результаты анализов"), ("continues", "152-ФЗ"), ("retained", "3 года")):
         await expect(page.locator(f"[data-terms={name}]")).to_contain_text(text, use_inner_text=True)
     await page.emulate_media(media="screen")
-    await page.goto(env.systems.console + "/link/paper?at=0")
+    await follow_link(page, "/link/paper?at=0")
     await expect(page.get_by_text("Согласие отозвано", exact=True)).to_be_visible()
     await inspect(page, "consent")
     assert env.browser.errors == []

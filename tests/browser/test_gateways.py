@@ -8,7 +8,8 @@ import pytest
 from playwright.async_api import expect
 from yarl import URL
 
-from browser.chromium import MARKS, axe_violations, has_no_overflow
+from browser.chromium import MARKS, axe_violations, follow_link, has_no_overflow
+from support.browser_screens import enter_esia
 from support.e2e import citizen_page
 from support.e2e.gateways import SECRET, RealGateway, esia_calls, info_of, patients
 from support.e2e.processes import (
@@ -85,7 +86,7 @@ async def test_citizen_types_a_policy_receives_a_result_and_withdraws(tmp_path, 
             await page.get_by_role("link", name="Что передано").click()
             await expect(page.get_by_role("heading", name="Через шлюз")).to_be_visible()
 
-            await page.goto(systems.console + "/link")
+            await follow_link(page, "/link")
             await withdraw(page)
             (link,) = await run_operation(systems, "link.list", values=True)
             assert link["state"] == "revoked"
@@ -111,8 +112,7 @@ async def test_citizens_who_share_a_browser_see_only_their_own_pages(tmp_path, b
                 text = await page.locator("main").inner_text()
                 assert [name for name in citizens if citizens[name]["policy_number"][-4:] in text] == [login]
                 await page.get_by_role("button", name="Выйти").click()
-                if server == "oidc_provider":  # it always asks for a confirmation
-                    await page.get_by_role("button", name="Logout").click()
+                await confirm_logout(page, server)
             await expect(page.get_by_role("link", name="Войти через Госуслуги")).to_be_visible()
             assert (await page.request.get(systems.console + "/link/export")).status == 400
             hints = [url.query["id_token_hint"] for url in urls if "id_token_hint" in url.query]
@@ -120,6 +120,73 @@ async def test_citizens_who_share_a_browser_see_only_their_own_pages(tmp_path, b
             assert not any(hint in service.logged() for hint in hints)
             assert not [url for url in urls if "prompt" in url.query]
             assert "MM-CHECK-LOGOUT" not in (await command(systems, "check", "--json")).out
+
+
+async def log_in(page, server, login, *, is_used):
+    """Sign in from the start page. In a browser that is used, the gateway's logout comes first."""
+    await page.get_by_role("link", name="Войти через Госуслуги").click()
+    if is_used:
+        await confirm_logout(page, server)
+    await enter_password(page, login)
+    await expect(page.get_by_role("heading", name="Мои полисы")).to_be_visible()
+
+
+async def confirm_logout(page, server):
+    if server == "oidc_provider":  # it always asks for a confirmation
+        await page.get_by_role("button", name="Logout").click()
+
+
+async def leave(page, systems, server, way, citizen):
+    if way == "logout":
+        await page.get_by_role("button", name="Выйти").click()
+        await confirm_logout(page, server)
+        await expect(page.get_by_role("link", name="Войти через Госуслуги")).to_be_visible()
+    elif way == "portal's logout":  # neither medmost nor the gateway is notified
+        await enter_esia(page, systems.urls["gosuslugi"] + "/cabinet", citizen)
+        await page.get_by_role("button", name="Выйти").click()
+        await expect(page.get_by_role("heading", name="Вы вышли")).to_be_visible()
+    elif way == "go to Gosuslugi":
+        await page.get_by_role("link", name="Перейти на Госуслуги").click()
+        await page.wait_for_url(systems.urls["gosuslugi"] + "/**")
+        await page.go_back()
+        await expect(page.get_by_role("link", name="Войти через Госуслуги")).to_be_visible()
+    else:  # the browser deletes an expired session's cookie
+        await page.context.clear_cookies(name="medmost_link")
+
+
+@pytest.mark.parametrize("server", SERVERS)
+async def test_next_citizen_never_sees_the_page_of_one_who_has_left(tmp_path, browser, server):
+    async with simulator_process(tmp_path, people=15, seed=12, kinds=["policy"]) as systems:
+        gateway = RealGateway.connect(server, systems)
+        first, second = [citizen | {"name": uuid.uuid4().hex} for citizen in (await patients(systems))[:2]]
+        for citizen in (first, second):
+            await gateway.add_account(citizen["name"], info_of(citizen, "VERIFIED"))
+
+        async def shown():
+            text = await page.locator("main").inner_text()
+            return [citizen for citizen in (first, second) if citizen["policy_number"][-4:] in text]
+
+        async with medmost(systems):
+            page = await browser.page()
+            await page.goto(systems.console + "/link")
+            for way in ("logout", "portal's logout", "go to Gosuslugi", "expiry"):
+                await log_in(page, server, first["name"], is_used=way != "logout")
+                await page.reload()
+                assert await shown() == [first], way
+                if way == "logout":
+                    await page.get_by_role("link", name="Подключить", exact=True).click()
+                    await page.get_by_label("Я прочитал(а) согласие").check()
+                    await page.get_by_role("button", name="Согласиться и подключить").click()
+                    await expect(page.get_by_role("status")).to_contain_text("полис подключён")
+                await leave(page, systems, server, way, first)
+
+                await page.goto(systems.console + "/link")
+                assert await shown() == [], way
+                assert (await page.request.get(systems.console + "/link/export")).status == 400, way
+                await log_in(page, server, second["name"], is_used=way != "logout")
+                assert await shown() == [second], way
+                await page.goto(systems.console + "/link")  # typed, while the page is open
+                assert await shown() == [], way
 
 
 async def test_unfinished_logout_does_not_sign_the_next_person_in(tmp_path, browser):
@@ -179,7 +246,7 @@ async def test_federal_channels_need_no_request_to_esia(tmp_path, browser):
 
             await until(registered, "a registered document", 120)
             assert "MM-CHECK-SIGN-IN" not in (await command(systems, "check", "--json")).out
-            await page.goto(systems.console + "/link")
+            await follow_link(page, "/link")
             await withdraw(page)
         assert await esia_calls(systems) == []
         await systems.session.get(systems.urls["gosuslugi"] + "/public/esia.zip")

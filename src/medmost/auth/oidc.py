@@ -16,6 +16,7 @@ from medmost.auth.openid_client import OpenIdClient, claim_at
 from medmost.config.settings import OpenIdSettings
 from medmost.crypto.cipher import Cipher
 from medmost.domain.errors import MedmostError, Refused, Transient
+from medmost.systems.oauth_errors import check_follows_logout
 from medmost.translation import gettext as _
 
 log = structlog.get_logger("medmost.console")
@@ -34,6 +35,7 @@ class LoginAttempt(msgspec.Struct, frozen=True, kw_only=True):
     at: float
     back: str
     again: bool = False  # a signed-in user is reauthenticating
+    logged_out_at: float | None = None  # the logout that the sign-in must follow
 
 
 class ProviderUser(msgspec.Struct, frozen=True, kw_only=True):
@@ -81,7 +83,13 @@ class Provider:
         """
         state, nonce, verifier = (secrets.token_urlsafe(size) for size in (24, 24, 48))
         attempt = LoginAttempt(
-            state=state, nonce=nonce, verifier=verifier, at=self._now(), back=back, again=again
+            state=state,
+            nonce=nonce,
+            verifier=verifier,
+            at=self._now(),
+            back=back,
+            again=again,
+            logged_out_at=logged_out_at,
         )
         has_logout = bool((await self._client.metadata()).get("end_session_endpoint"))
         after_logout = self._client.after_logout(logged_out_at, has_logout=has_logout)
@@ -123,12 +131,14 @@ class Provider:
 
         Raises:
             Refused MM-OPENID-TOKEN: The provider rejected the code, or the ID token is invalid.
+            Refused MM-OPENID-LOGOUT: The provider has reused a session from before the last sign-out.
             Transient MM-OPENID-DOWN: The provider is unavailable.
         """
         tokens = await self._client.exchange_code(
             self._redirect_uri, code, nonce=attempt.nonce, verifier=attempt.verifier
         )
         claims = tokens.claims
+        check_follows_logout(claims, attempt.logged_out_at, self._now())
         role_claim = self._settings.role_claim
         profile = claims
         if claim_at(claims, role_claim) is None:

@@ -16,7 +16,7 @@ from urllib.parse import quote, urlencode
 import aiohttp
 import structlog
 from joserfc import jwt
-from joserfc.errors import JoseError
+from joserfc.errors import ClaimError, JoseError, MissingClaimError
 from joserfc.jwk import KeySet
 
 from medmost.config.settings import OpenIdClientSettings
@@ -24,7 +24,7 @@ from medmost.crypto.tls import default_https_context
 from medmost.domain.errors import Refused, Transient
 from medmost.systems.http.aiohttp_transport import connection_options
 from medmost.systems.http.network_errors import ConnectionProblem, diagnose_connection
-from medmost.systems.oauth_errors import standard_code
+from medmost.systems.oauth_errors import LOGOUT_LEEWAY_SECONDS, standard_code
 from medmost.translation import gettext as _
 
 log = structlog.get_logger("medmost.console")
@@ -33,6 +33,7 @@ ALGORITHMS: Final = ["RS256", "RS384", "RS512", "PS256", "PS384", "PS512", "ES25
 TIMEOUT_SECONDS: Final = 10.0
 METADATA_TTL_SECONDS: Final = 3600.0  # seconds to cache the provider's metadata
 LEEWAY_SECONDS: Final = 60
+_TIME_CLAIMS: Final = ("exp", "iat", "nbf")
 _REQUIRED_METADATA: Final = ("authorization_endpoint", "token_endpoint", "jwks_uri")
 """Fields that the provider's metadata must contain."""
 
@@ -127,17 +128,21 @@ class OpenIdClient:
         hint = {"id_token_hint": id_token, "post_logout_redirect_uri": redirect_uri} if id_token else {}
         return with_query(str(endpoint), {"client_id": self._settings.client_id, **hint})
 
-    def after_logout(self, logged_out_at: float | None, *, has_logout: bool) -> dict[str, str]:
+    def after_logout(
+        self, logged_out_at: float | None, *, has_logout: bool, has_returned: bool = False
+    ) -> dict[str, str]:
         """Return the authorization parameters that keep a browser's next user out of the last one's session.
 
         `max_age` has an effect only if that session has survived the provider's logout, for example during an
-        outage. `prompt=login` is the last resort, because Keycloak then rejects any other user.
+        outage. It also makes `auth_time` mandatory. `prompt=login` is the last resort, because Keycloak then
+        rejects any other user. If the browser `has_returned` from the logout just now, `max_age` is at least
+        a minute, because a broker also applies it to the time that the user spends at its own provider.
         """
         if logged_out_at is None:
             return {}
-        if not has_logout:
-            return {"prompt": "login"}
-        return {"max_age": str(max(0, int(self._now() - logged_out_at)))}
+        min_seconds = LOGOUT_LEEWAY_SECONDS if has_returned else 0
+        max_age = {"max_age": str(max(min_seconds, int(self._now() - logged_out_at)))}
+        return max_age if has_logout else {"prompt": "login"} | max_age
 
     async def user_info(self, tokens: Tokens) -> dict[str, Any] | None:
         """Return the claims of the UserInfo endpoint, or None if the provider does not offer it.
@@ -196,11 +201,15 @@ class OpenIdClient:
                     claims
                 )
                 if claims.get("azp", settings.client_id) != settings.client_id:
-                    break
+                    raise ClaimError("azp")
                 return claims
+            except ClaimError as error:
+                reason = _describe_claim_error(error)
+                break
             except (JoseError, ValueError) as error:
-                log.warning("ID token validation failed", why=type(error).__name__)
-        raise _invalid_response("the ID token is invalid")
+                reason = f"the ID token's format or signature is invalid ({type(error).__name__})"
+        log.warning("ID token validation failed", why=reason)
+        raise _invalid_response(reason)
 
     async def _request(
         self,
@@ -286,6 +295,14 @@ def _signed_claims(token: str, keys: KeySet) -> dict[str, Any]:
         except (JoseError, ValueError) as failure:
             error = failure
     raise error
+
+
+def _describe_claim_error(error: ClaimError) -> str:
+    """Name the claim that failed validation, without its value."""
+    if isinstance(error, MissingClaimError):
+        return f"the ID token has no claim {error.claim}"
+    advice = ": compare the provider's clock with this server's" if error.claim in _TIME_CLAIMS else ""
+    return f"the ID token's claim {error.claim} is invalid{advice}"
 
 
 def parse_signing_keys(keys: Any) -> KeySet:

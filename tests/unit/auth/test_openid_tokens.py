@@ -7,6 +7,7 @@ import json
 import re
 from base64 import urlsafe_b64encode
 from collections.abc import AsyncIterator
+from contextlib import nullcontext
 from typing import Any
 
 import pytest
@@ -15,11 +16,14 @@ from joserfc import jwt
 from joserfc.jwk import KeySet, OctKey, RSAKey
 from structlog.testing import capture_logs
 from tools.ports import free_port
+from yarl import URL
 
 from medmost.auth.oidc import LoginAttempt, Provider
-from medmost.config.settings import OpenIdSettings
+from medmost.config.settings import CitizenOpenIdSettings, OpenIdSettings
 from medmost.crypto.cipher import Cipher
 from medmost.domain.errors import MedmostError
+from medmost.features.citizens.citizen.gateway_login import GatewayLogin
+from medmost.features.citizens.citizen.sessions import CitizenSessions
 
 pytestmark = pytest.mark.slow
 
@@ -195,17 +199,70 @@ async def test_failed_exchange_names_the_status_or_code(
 
 
 @pytest.mark.parametrize(
-    ("endpoint", "parameter"), [("", "prompt=login"), ("https://sso.example/out", "max_age=90")]
+    ("endpoint", "parameters"),
+    [("", ["prompt=login", "max_age=90"]), ("https://sso.example/out", ["max_age=90"])],
 )
 async def test_sign_in_after_a_logout_rejects_the_old_session(
-    fake_provider: FakeProvider, endpoint, parameter
+    fake_provider: FakeProvider, endpoint, parameters
 ):
     fake_provider.extra_metadata["end_session_endpoint"] = endpoint
     provider = make_provider(fake_provider)
     assert await provider.logout() == (endpoint and f"{endpoint}?client_id=medmost", NOW)
-    for logged_out_at, expected in ((None, []), (NOW - 90, [parameter])):
+    for logged_out_at, expected in ((None, []), (NOW - 90, parameters)):
         _, url = await provider.start_login("/", logged_out_at=logged_out_at)
         assert re.findall(r"(?:prompt|max_age)=\w+", url) == expected
+
+
+@pytest.mark.parametrize(
+    ("claims", "is_accepted"),
+    [
+        ({"auth_time": NOW - 161}, False),
+        ({"auth_time": NOW - 161, "iat": NOW}, False),
+        ({"auth_time": NOW - 160}, True),
+        ({"auth_time": NOW - 200, "iat": NOW - 200}, True),  # the provider's clock is slow
+        ({}, True),
+    ],
+)
+async def test_sign_in_must_follow_the_logout(fake_provider: FakeProvider, claims, is_accepted) -> None:
+    provider = make_provider(fake_provider)
+    cookie, url = await provider.start_login("/", logged_out_at=NOW - 100)
+    attempt = provider.read_attempt(cookie, URL(url).query["state"])
+    fake_provider.claims |= claims | {"nonce": attempt.nonce}
+    with nullcontext() if is_accepted else pytest.raises(MedmostError, match="MM-OPENID-LOGOUT"):
+        await provider.fetch_user(attempt, "code")
+
+
+async def test_citizens_sign_in_must_follow_the_logout(fake_provider: FakeProvider) -> None:
+    fake_provider.extra_metadata["userinfo_endpoint"] = f"{fake_provider.issuer}/userinfo"
+    settings = CitizenOpenIdSettings(issuer=fake_provider.issuer, client_id="medmost", esia_only=True)
+    gateway = GatewayLogin(settings, lambda: NOW)
+    _, session = CitizenSessions().start(None, "en", NOW)
+    session.logged_out_at = NOW
+    query = URL(await gateway.address(session, "http://127.0.0.1:1", has_returned=True)).query
+    assert query["max_age"] == "60"
+    fake_provider.claims |= {"nonce": query["nonce"], "auth_time": NOW - 61}
+    with pytest.raises(MedmostError, match=r"MM-OPENID-LOGOUT"):
+        await gateway.account(session, "code", "http://127.0.0.1:1")
+
+
+@pytest.mark.parametrize(
+    ("name", "value", "names_clock"),
+    [
+        ("iat", NOW + 300, True),
+        ("nbf", NOW + 300, True),
+        ("exp", NOW - 300, True),
+        ("aud", "another", False),
+        ("azp", "another", False),
+        ("nonce", None, False),
+    ],
+)
+async def test_invalid_claim_is_named(fake_provider: FakeProvider, name, value, names_clock) -> None:
+    fake_provider.claims[name] = value
+    with capture_logs() as logs, pytest.raises(MedmostError) as caught:
+        await make_provider(fake_provider).fetch_user(ATTEMPT, "code")
+    reason = caught.value.reason
+    assert (f"claim {name}" in reason, "clock" in reason, "another" in reason) == (True, names_clock, False)
+    assert [entry["why"] for entry in logs] == [reason]
 
 
 async def test_discovery_issuer_mismatch_is_rejected(fake_provider: FakeProvider) -> None:

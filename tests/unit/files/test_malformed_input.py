@@ -315,6 +315,9 @@ async def test_malformed_tokens_are_handled() -> None:
     valid_token = token({"sub": 1000300010, "aud": "CLIENT", "urn:esia:sbj": person})
     access = token({"urn:esia:sbj_id": 1000300010, "client_id": "CLIENT"})
     assert await check.subject(valid_token.decode(), access.decode()) == Subject("1000300010", trusted=True)
+    reused = token({"sub": 1000300010, "aud": "CLIENT", "urn:esia:sbj": person, "auth_time": 1000})
+    with pytest.raises(MedmostError, match="MM-OPENID-LOGOUT"):
+        await check.subject(reused.decode(), access.decode(), logged_out_at=1100)
     for data in inputs(valid_token):
         text = data.decode("latin-1")
         subject = await parse_or_reject(lambda t=text: check.subject(t, access.decode()), data)  # type: ignore[misc]

@@ -81,11 +81,14 @@ class EsiaLogin:
             query |= {"code_challenge": challenge, "code_challenge_method": "S256"}
         return f"{self._base}{AUTHORIZE}?{urlencode(query)}"
 
-    async def account(self, code: str, verifier: str, redirect_uri: str) -> EsiaAccount:
+    async def account(
+        self, code: str, verifier: str, redirect_uri: str, logged_out_at: float | None = None
+    ) -> EsiaAccount:
         """Exchange an authorization code for the citizen's account data.
 
         Raises:
-            Refused: MM-LINK-ESIA if ЕСИА rejects the code, or MM-LINK-TOKEN if token validation fails.
+            Refused: MM-LINK-ESIA if ЕСИА rejects the code, MM-LINK-TOKEN if token validation fails, or
+                MM-OPENID-LOGOUT if the sign-in precedes `logged_out_at`.
             Transient: If ЕСИА does not respond.
             Fatal: MM-SYS-SIGNER if signing fails, or MM-SYS-DENIED if ЕСИА denies access to this client.
         """
@@ -94,7 +97,7 @@ class EsiaLogin:
         id_token = tokens.get("id_token")
         if not isinstance(access_token, str) or not isinstance(id_token, str):
             raise invalid_response_error(Side.GOSUSLUGI, _("the token response is missing a token"))
-        subject = await self._validator.subject(id_token, access_token)
+        subject = await self._validator.subject(id_token, access_token, logged_out_at)
         return await self._fetch_account(subject, access_token)
 
     def logout(self, redirect_uri: str) -> str:

@@ -15,6 +15,7 @@ from cryptography.hazmat.primitives.asymmetric import padding, rsa
 from medmost.domain.errors import Refused
 from medmost.systems.clock import Clock
 from medmost.systems.gosuslugi.esia_certificates import EsiaCertificates
+from medmost.systems.oauth_errors import check_follows_logout
 from medmost.systems.signing import gost
 from medmost.systems.signing.certificates import CERTIFICATE_ERRORS
 from medmost.systems.signing.signer import GOST_DIGEST, RAW_BYTES, memory_file
@@ -40,8 +41,8 @@ class TokenValidator:
         self._client = client
         self._issuer = issuer
 
-    async def subject(self, id_token: str, access_token: str) -> Subject:
-        """Validate both tokens and return their subject. Raise `Refused` (MM-LINK-TOKEN) on failure."""
+    async def subject(self, id_token: str, access_token: str, logged_out_at: float | None = None) -> Subject:
+        """Validate both tokens and return their subject. Raise Refused MM-LINK-TOKEN or MM-OPENID-LOGOUT."""
         id_claims = await self._validated_claims(id_token)
         access_claims = await self._validated_claims(access_token)
         person = id_claims.get("urn:esia:sbj")
@@ -56,6 +57,7 @@ class TokenValidator:
             raise _invalid_token("the tokens were issued for a different user or client")
         if person.get("urn:esia:sbj:typ", "P") != "P":
             raise _invalid_token("the account does not belong to an individual")
+        check_follows_logout(id_claims, logged_out_at, self._clock.now().timestamp())
         return Subject(str(oid), person.get("urn:esia:sbj:is_tru") is True)
 
     async def _validated_claims(self, token: str) -> dict[str, Any]:
@@ -76,7 +78,7 @@ class TokenValidator:
             or expires_at + MAX_SKEW_SECONDS < now
             or (isinstance(not_before, int) and not_before - MAX_SKEW_SECONDS > now)
         ):
-            raise _invalid_token("the token has expired or is not valid yet")
+            raise _invalid_token("the token has expired or is not valid yet (exp, nbf): check the clock")
         return claims
 
     async def _has_valid_signature(self, algorithm: str, payload: bytes, encoded_signature: str) -> bool:

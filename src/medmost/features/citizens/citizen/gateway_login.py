@@ -10,6 +10,7 @@ from medmost.domain.errors import Refused, Transient
 from medmost.features.citizens.citizen.gateway_claims import GatewayRejection, check_proof, parse_account
 from medmost.features.citizens.citizen.sessions import CitizenSession
 from medmost.systems.gosuslugi.login import EsiaAccount
+from medmost.systems.oauth_errors import check_follows_logout
 from medmost.translation import gettext as _
 
 
@@ -18,6 +19,7 @@ class GatewayLogin:
 
     def __init__(self, settings: CitizenOpenIdSettings, now: Callable[[], float]) -> None:
         self._settings = settings
+        self._now = now
         self._client = OpenIdClient(settings, now, "citizen_openid")
         self.first_name_claim = settings.claims.first_name
 
@@ -25,13 +27,15 @@ class GatewayLogin:
         """Use the client secret from `settings` for subsequent requests."""
         self._client.renew_secret(settings)
 
-    async def address(self, session: CitizenSession, redirect_uri: str, logged_out_at: float | None) -> str:
+    async def address(self, session: CitizenSession, redirect_uri: str, *, has_returned: bool) -> str:
         """Return the authorization URL, or raise Transient if the gateway is unavailable.
 
-        `logged_out_at` is the time of the browser's last logout, unless it has signed in since.
+        `has_returned` is true if the browser has just come back from the gateway's logout.
         """
         await self._discover()
-        after_logout = self._client.after_logout(logged_out_at, has_logout=bool(await self.logout()))
+        after_logout = self._client.after_logout(
+            session.logged_out_at, has_logout=bool(await self.logout()), has_returned=has_returned
+        )
         return await self._client.authorization_url(
             redirect_uri,
             state=session.state,
@@ -47,6 +51,7 @@ class GatewayLogin:
 
         Raises:
             GatewayRejection: The gateway does not show whom ЕСИА has authenticated.
+            Refused MM-OPENID-LOGOUT: The gateway has reused a session from before the last logout.
             Transient MM-OPENID-DOWN: The gateway or its UserInfo endpoint is unavailable.
         """
         try:
@@ -58,6 +63,7 @@ class GatewayLogin:
             user_info = await self._client.user_info(tokens)
         except Refused as error:
             raise GatewayRejection(error.reason) from None
+        check_follows_logout(tokens.claims, session.logged_out_at, self._now())
         if user_info is None:
             raise _no_user_info()
         check_proof(tokens.claims, self._settings.proof)  # UserInfo describes the account, not the session

@@ -1,8 +1,11 @@
 """Citizen actions: log in, link policies, view, export and report records, and withdraw consent."""
 
 import asyncio
+import base64
 import hmac
+import zlib
 from collections.abc import Awaitable, Callable, Mapping
+from contextlib import suppress
 from datetime import UTC, datetime
 from functools import partial
 from typing import Any, Final
@@ -77,6 +80,8 @@ from medmost.translation import gettext as _
 log = structlog.get_logger("medmost.linking")
 RETURN: Final = "/link/esia"
 CITIZEN: Final = "citizen"
+_NO_TOKEN: Final = "1"  # noqa: S105 - a logout hint that contains no ID token
+_MAX_HINT_LENGTH: Final = 2400  # a proxy accepts about 4 KB of response headers
 
 
 class CitizenService:
@@ -123,6 +128,25 @@ class CitizenService:
         session = self._sessions.find(cookie, self._context.clock.now())
         return session if session is not None and session.account is not None else None
 
+    def leave(self, cookie: str | None) -> None:
+        """End the citizen's access, but not the session at ЕСИА. The ID token remains for a later logout."""
+        if session := self.find_session(cookie):
+            session.account = session.last_action = None
+
+    def logout_hint(self, cookie: str | None) -> str:
+        """Return a value with which a browser can be logged out after its session is gone.
+
+        A gateway redirects back from its logout only with an ID token, so the value is the encrypted token
+        if it fits a cookie. The value is empty if the gateway has issued no token.
+        """
+        if not isinstance(self._login, GatewayLogin):
+            return _NO_TOKEN
+        if not (id_token := self._sessions.id_token(cookie)):
+            return ""
+        encrypted = self._context.cipher.encrypt("openid", "logout", None, zlib.compress(id_token.encode()))
+        hint = base64.urlsafe_b64encode(encrypted).decode()
+        return hint if len(hint) <= _MAX_HINT_LENGTH else _NO_TOKEN
+
     def allowed_return(self, requested: str) -> str | None:
         """Return the URL if it has the configured Gosuslugi origin, or None. This prevents open redirects."""
         return (
@@ -130,20 +154,28 @@ class CitizenService:
         )
 
     async def start_login(
-        self, back: str | None, lang: Lang, browser: str, logged_out_at: float | None = None
+        self,
+        back: str | None,
+        lang: Lang,
+        browser: str,
+        logged_out_at: float | None = None,
+        *,
+        has_returned: bool = False,
     ) -> tuple[str, str]:
         """Start a login, and return the session cookie and the ЕСИА URL.
 
         `browser` is a random ID, and `logged_out_at` is the time of a logout since its last login.
+        `has_returned` is true if the browser has just come back from that logout.
         Raises Refused MM-LINK-CROWDED if the rate limit is reached. Signing errors are propagated.
         """
         started = self._sessions.start(back, lang, self._context.clock.now(), browser)
         if started is None:
             raise rejection("MM-LINK-CROWDED", _("too many sign-ins are in progress: try again in a minute"))
         cookie, session = started
+        session.logged_out_at = logged_out_at
         try:
             if isinstance(self._login, GatewayLogin):
-                return cookie, await self._login.address(session, self._back, logged_out_at)
+                return cookie, await self._login.address(session, self._back, has_returned=has_returned)
             return cookie, await self._login.address(session.state, session.verifier, self._back)
         except MedmostError as error:
             await self._sign_ins.record_error(error, "", browser)
@@ -152,8 +184,8 @@ class CitizenService:
     async def finish_login(self, cookie: str | None, query: Mapping[str, str], browser: str = "") -> str:
         """Complete the login from the ЕСИА callback, and return the new session cookie.
 
-        Raises Refused (MM-LINK-SESSION, MM-LINK-UNTRUSTED, MM-LINK-DECLINED, MM-LINK-ESIA or MM-LINK-TOKEN)
-        if the login fails, and Transient if ЕСИА does not respond.
+        Raises Refused (MM-LINK-SESSION, MM-LINK-UNTRUSTED, MM-LINK-DECLINED, MM-LINK-ESIA, MM-LINK-TOKEN or
+        MM-OPENID-LOGOUT) if the login fails, and Transient if ЕСИА does not respond.
         """
         session = self._sessions.find(cookie, self._context.clock.now())
         state = query.get("state", "")
@@ -170,9 +202,17 @@ class CitizenService:
         await self._sign_ins.record_success(ABANDONED)
         return self._sessions.sign_in(cookie, account)
 
-    async def logout(self, cookie: str | None) -> str:
-        """End the session. Return the logout URL of ЕСИА or the gateway, which is empty if there is none."""
+    async def logout(self, cookie: str | None, hint: str) -> str:
+        """End the session. Return the logout URL of ЕСИА or the gateway, which is empty if there is none.
+
+        `hint` is the browser's value from `logout_hint`.
+        """
         id_token = self._sessions.id_token(cookie)
+        if not id_token and hint not in ("", _NO_TOKEN):
+            with suppress(ValueError, MedmostError):  # the logout also works without the token
+                encrypted = base64.urlsafe_b64decode(hint)
+                compressed = self._context.cipher.decrypt("openid", "logout", None, encrypted)
+                id_token = zlib.decompress(compressed).decode()
         self._sessions.end(cookie)
         return await self._logout_url(id_token)
 
@@ -191,7 +231,9 @@ class CitizenService:
         if isinstance(self._login, GatewayLogin):
             account = await self._login.account(session, query["code"], self._back)
         else:
-            account = await self._login.account(query["code"], session.verifier, self._back)
+            account = await self._login.account(
+                query["code"], session.verifier, self._back, session.logged_out_at
+            )
             session.subject = account.oid
         await self._sign_ins.record_success(SIGN_IN)
         if not account.trusted:

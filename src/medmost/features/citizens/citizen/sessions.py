@@ -47,7 +47,8 @@ class CitizenSession(msgspec.Struct, kw_only=True):
     last_action: Action | None = None
     browser: str = ""  # a random ID, with which the failures of one browser count once
     subject: str = ""  # the account's ID at the gateway, which is known even if the account is rejected
-    id_token: str = ""  # for the gateway's logout only; it is never stored or logged
+    logged_out_at: float | None = None  # the logout that the sign-in must follow
+    id_token: str = ""  # for the gateway's logout only; it is never logged
 
 
 class CitizenSessions:

@@ -9,7 +9,7 @@ import pytest
 import pytest_asyncio
 
 from support.console.permissions import lines
-from support.e2e.citizen_page import Browser, browser
+from support.e2e.citizen_page import Browser, PageResponse, browser
 from support.e2e.gateways import patients
 from support.e2e.processes import (
     Body,
@@ -151,6 +151,28 @@ async def test_withdrawal_stops_the_next_change(deployment: Deployment) -> None:
         assert [effect for effect in written if effect["collection"] == "results"] == []
         second_response = await browser.give_consent()
         assert 'data-state="linked"' in second_response.text
+
+
+async def test_sign_in_in_a_used_browser_starts_with_the_logout_of_esia(deployment: Deployment) -> None:
+    citizen = deployment.free[0]
+    portal = deployment.systems.urls["gosuslugi"]
+    async with deployment.browser() as browser:
+
+        async def sign_in(form: PageResponse) -> PageResponse:
+            assert "/idp/login" in form.url
+            request = form.input_values("request")[0]
+            page = await browser.post(f"{portal}/idp/login", request=request, person=citizen["login"])
+            if "/link" not in page.url:
+                page = await browser.post(page.url.partition("?")[0], request=request, answer="allow")
+            assert "data-state" in page.text
+            return page
+
+        await sign_in(await browser.get("/link/login"))
+        await browser.get("/link/gosuslugi")
+        assert not [request for request in browser.requests if "Logout" in request]
+        assert (await browser.get("/link/export")).status == 400
+        page = await sign_in(await browser.get("/link/login", lang="en", **{"return": f"{portal}/cabinet"}))
+        assert "Back to Gosuslugi" in page.text
 
 
 async def test_unverified_account_is_rejected(deployment: Deployment) -> None:

@@ -91,7 +91,9 @@ async def test_failed_sign_in_gives_no_session_and_is_explained_to_staff(tmp_pat
         assert (page.status, "закройте все окна браузера" in page.text) == (200, True)
         assert "prompt=login" in (await client.get("/link/login")).url
         await sign_in(client)
-        assert "prompt" not in (await client.get("/link/login")).url
+        assert "prompt=login" in (await client.get("/link/login")).url  # the citizen has not logged out
+        async with browser(systems) as unused:
+            assert "prompt" not in (await unused.get("/link/login")).url
         assert "end_session_endpoint" in await findings(systems, "MM-CHECK-LOGOUT")
         assert all(
             path.startswith("/esia-rs/") for path in await esia_calls(systems)

@@ -37,6 +37,7 @@ async def test_only_failures_of_the_installation_notify_staff(tmp_path: Path) ->
             )
             async with medmost(systems, MEDMOST_NOTICES__LANG="en") as service, browser(systems) as client:
                 for description in ("ESIA-007004", "ESIA-007055", "") * 3:
+                    client.session.cookie_jar.clear(lambda cookie: cookie.key == "medmost_link_used")
                     async with client.session.get(
                         f"{service.url}/link/login", allow_redirects=False
                     ) as start:

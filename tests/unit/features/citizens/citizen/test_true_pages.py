@@ -190,6 +190,27 @@ async def test_invalid_consent_text_is_reported_to_staff_until_it_is_corrected(
     assert await reported() == []
 
 
+@pytest.mark.parametrize("path", ["/link", "/link/copy", "/link/export", "/link/esia"])
+@pytest.mark.parametrize("source", ["none", "cross-site", "same-site"])
+async def test_arrival_from_outside_ends_the_session(site: Site, path: str, source: str) -> None:
+    site.env.console.state.ports.linking._login = Mock(logout=lambda _: "", close=AsyncMock())
+    async with site.client.session.get("/link", headers={"Sec-Fetch-Site": "same-origin"}) as response:
+        assert PERSON["first_name"] in await response.text()
+    async with site.client.session.get(path, headers={"Sec-Fetch-Site": source}) as response:
+        assert PERSON["first_name"] not in await response.text()
+    assert await site.states() == []
+
+
+async def test_way_to_gosuslugi_ends_the_session_and_leads_nowhere_else(site: Site) -> None:
+    await site.agree(0)
+    assert 'href="/link/gosuslugi"' in await site.open()
+    site.env.console.state.ports.linking.portal_url = "https://portal.example"
+    path = "/link/gosuslugi?return=https://evil.example"
+    async with site.client.session.get(path, allow_redirects=False) as response:
+        assert response.headers["Location"] == "https://portal.example"
+    assert await site.states() == []
+
+
 async def test_logout_ends_the_session_even_if_the_browser_keeps_its_cookie(site: Site) -> None:
     pages = site.env.console.state.ports.linking
     pages._login = Mock(logout=lambda _: "https://esia.example/logout", close=AsyncMock())

@@ -4,6 +4,7 @@ import re
 from collections.abc import AsyncIterator
 from contextlib import AbstractAsyncContextManager
 from dataclasses import dataclass
+from urllib.parse import unquote
 
 import pytest
 import pytest_asyncio
@@ -114,7 +115,9 @@ async def test_citizen_links_policy_and_records_synchronize(deployment: Deployme
         assert page.url == deployment.systems.console + "/link"
         assert 'data-state="free"' in page.text
         assert number not in page.text
-        assert f'href="{deployment.systems.urls["gosuslugi"]}/cabinet"' in page.text
+        assert f'href="/link/gosuslugi?return={deployment.systems.urls["gosuslugi"]}/cabinet"' in unquote(
+            page.text
+        )
         response = await browser.give_consent()
         assert (response.status, response.url) == (200, deployment.systems.console + "/link?done=linked")
         assert 'data-state="linked"' in response.text
@@ -168,7 +171,8 @@ async def test_sign_in_in_a_used_browser_starts_with_the_logout_of_esia(deployme
             return page
 
         await sign_in(await browser.get("/link/login"))
-        await browser.get("/link/gosuslugi")
+        await browser.get("/link/gosuslugi", **{"return": f"{portal}/cabinet/health"})
+        assert f"GET {portal}/cabinet/health" in browser.requests
         assert not [request for request in browser.requests if "Logout" in request]
         assert (await browser.get("/link/export")).status == 400
         page = await sign_in(await browser.get("/link/login", lang="en", **{"return": f"{portal}/cabinet"}))

@@ -125,8 +125,10 @@ async def test_citizens_who_share_a_browser_see_only_their_own_pages(tmp_path, b
 async def log_in(page, server, login, *, is_used):
     """Sign in from the start page. In a browser that is used, the gateway's logout comes first."""
     await page.get_by_role("link", name="Войти через Госуслуги").click()
-    if is_used:
-        await confirm_logout(page, server)
+    if is_used:  # without an ID token, both gateways ask for a confirmation
+        await expect(page.get_by_role("button", name="Logout")).to_be_visible()
+        assert "id_token_hint" not in page.url, "it can describe the previous citizen"
+        await page.get_by_role("button", name="Logout").click()
     await enter_password(page, login)
     await expect(page.get_by_role("heading", name="Мои полисы")).to_be_visible()
 

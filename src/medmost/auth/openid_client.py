@@ -117,16 +117,16 @@ class OpenIdClient:
     async def logout_url(self, id_token: str = "", redirect_uri: str = "") -> str:
         """Return the URL that ends the browser's session at the provider, or an empty string.
 
-        This works while the provider is down, if its metadata has ever been read. The browser returns to
-        `redirect_uri` only with an ID token, because some providers reject the URI alone.
+        This works while the provider is down, if its metadata has ever been read.
         """
         if not self._metadata:
             with suppress(Transient):
                 await self.metadata()
         if not (endpoint := self._metadata.get("end_session_endpoint")):
             return ""
-        hint = {"id_token_hint": id_token, "post_logout_redirect_uri": redirect_uri} if id_token else {}
-        return with_query(str(endpoint), {"client_id": self._settings.client_id, **hint})
+        optional = {"id_token_hint": id_token, "post_logout_redirect_uri": redirect_uri}
+        query = {name: value for name, value in optional.items() if value}
+        return with_query(str(endpoint), {"client_id": self._settings.client_id, **query})
 
     def after_logout(
         self, logged_out_at: float | None, *, has_logout: bool, has_returned: bool = False

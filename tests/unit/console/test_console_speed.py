@@ -170,8 +170,9 @@ async def test_overview_does_not_scan_large_tables(env: ConsoleEnv, tmp_path: Pa
             scans = [step for step in plan if step.startswith("SCAN") and step.split()[1] not in SMALL_TABLES]
             if "CO-ROUTINE part" in plan:  # this is the result of a subquery, whose own steps are checked
                 scans = [step for step in scans if step != "SCAN part"]
-            # This partial index contains only the deliveries that their task counts.
-            scans = [step for step in scans if step != "SCAN delivery USING INDEX delivery_awaits_paper"]
+            # These partial indexes contain only the deliveries that are counted.
+            counted = [f"SCAN delivery USING INDEX delivery_awaits_{reason}" for reason in ("paper", "final")]
+            scans = [step for step in scans if step not in counted]
             assert scans in ([], TASK_GROUPING), query
 
 

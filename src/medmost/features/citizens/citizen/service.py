@@ -1,11 +1,8 @@
 """Citizen actions: log in, link policies, view, export and report records, and withdraw consent."""
 
 import asyncio
-import base64
 import hmac
-import zlib
 from collections.abc import Awaitable, Callable, Mapping
-from contextlib import suppress
 from datetime import UTC, datetime
 from functools import partial
 from typing import Any, Final
@@ -80,8 +77,6 @@ from medmost.translation import gettext as _
 log = structlog.get_logger("medmost.linking")
 RETURN: Final = "/link/esia"
 CITIZEN: Final = "citizen"
-_NO_TOKEN: Final = "1"  # noqa: S105 - a logout hint that contains no ID token
-_MAX_HINT_LENGTH: Final = 2400  # a proxy accepts about 4 KB of response headers
 
 
 class CitizenService:
@@ -129,23 +124,13 @@ class CitizenService:
         return session if session is not None and session.account is not None else None
 
     def leave(self, cookie: str | None) -> None:
-        """End the citizen's access, but not the session at ЕСИА. The ID token remains for a later logout."""
-        if session := self.find_session(cookie):
-            session.account = session.last_action = None
+        """End a signed-in citizen's session, but neither a login in progress nor the session at ЕСИА."""
+        if self.find_session(cookie):
+            self._sessions.end(cookie)
 
-    def logout_hint(self, cookie: str | None) -> str:
-        """Return a value with which a browser can be logged out after its session is gone.
-
-        A gateway redirects back from its logout only with an ID token, so the value is the encrypted token
-        if it fits a cookie. The value is empty if the gateway has issued no token.
-        """
-        if not isinstance(self._login, GatewayLogin):
-            return _NO_TOKEN
-        if not (id_token := self._sessions.id_token(cookie)):
-            return ""
-        encrypted = self._context.cipher.encrypt("openid", "logout", None, zlib.compress(id_token.encode()))
-        hint = base64.urlsafe_b64encode(encrypted).decode()
-        return hint if len(hint) <= _MAX_HINT_LENGTH else _NO_TOKEN
+    def may_be_logged_in(self, cookie: str | None) -> bool:
+        """Return whether a login can have left a session at ЕСИА. A gateway has then issued an ID token."""
+        return not isinstance(self._login, GatewayLogin) or bool(self._sessions.id_token(cookie))
 
     def allowed_return(self, requested: str) -> str | None:
         """Return the URL if it has the configured Gosuslugi origin, or None. This prevents open redirects."""
@@ -202,17 +187,9 @@ class CitizenService:
         await self._sign_ins.record_success(ABANDONED)
         return self._sessions.sign_in(cookie, account)
 
-    async def logout(self, cookie: str | None, hint: str) -> str:
-        """End the session. Return the logout URL of ЕСИА or the gateway, which is empty if there is none.
-
-        `hint` is the browser's value from `logout_hint`.
-        """
+    async def logout(self, cookie: str | None) -> str:
+        """End the session. Return the logout URL of ЕСИА or the gateway, which is empty if there is none."""
         id_token = self._sessions.id_token(cookie)
-        if not id_token and hint not in ("", _NO_TOKEN):
-            with suppress(ValueError, MedmostError):  # the logout also works without the token
-                encrypted = base64.urlsafe_b64decode(hint)
-                compressed = self._context.cipher.decrypt("openid", "logout", None, encrypted)
-                id_token = zlib.decompress(compressed).decode()
         self._sessions.end(cookie)
         return await self._logout_url(id_token)
 
@@ -220,9 +197,15 @@ class CitizenService:
         """Return the URL that logs a browser out of ЕСИА or the gateway after a failed login."""
         return await self._logout_url(self._sessions.id_token(cookie))
 
-    async def _logout_url(self, id_token: str) -> str:
+    async def logout_before_login(self, cookie: str | None) -> str:
+        """Like `logout`, but without the ID token, which can describe the browser's previous user."""
+        self._sessions.end(cookie)
+        return await self._logout_url("", must_return=True)
+
+    async def _logout_url(self, id_token: str, *, must_return: bool = False) -> str:
         if isinstance(self._login, GatewayLogin):
-            return await self._login.logout(id_token, self.home_url)
+            # Some gateways reject a return address without an ID token.
+            return await self._login.logout(id_token, self.home_url if id_token or must_return else "")
         return self._login.logout(self.home_url)
 
     async def _authenticate(self, session: CitizenSession, query: Mapping[str, str]) -> EsiaAccount:

@@ -60,6 +60,15 @@ def _effect_function(request: type[Request[Any]]) -> EffectFunction:
     raise LookupError(f"{module.__name__} has no effect function for {request.__name__}")
 
 
+def has_effect(request: type[Request[Any]]) -> bool:
+    """Return whether a user can see the effect of such a request in advance."""
+    try:
+        _effect_function(request)
+    except LookupError:
+        return False
+    return True
+
+
 async def effects(app: App, requests: Sequence[WriteOperation[Any]]) -> list[Effect | None]:
     """Return what each request would do now, or None if it would be refused."""
 

@@ -39,15 +39,18 @@ class Effect(Struct, frozen=True):
     """What an operation would do now. An effect without targets changes nothing.
 
     Attributes:
-        targets: The stable ID and the version of each target, and the chosen outcome. They contain no values
-            of a patient, and nothing that ordinary traffic changes.
+        targets: The stable ID of each target, the chosen outcome, and a version or a keyed hash of the values
+            to be written. They contain no values of a patient, and nothing that ordinary traffic changes.
         summary: A sentence that describes the action. The digest does not cover it.
+        skipped: The number of records that are left alone, because they have changed since the user saw them.
+            The digest does not cover it.
     """
 
     targets: tuple[str, ...] = ()
     damage: tuple[Damage, ...] = ()
     losses: tuple[Loss, ...] = ()
     summary: Message = EMPTY
+    skipped: int = 0
 
     @property
     def is_empty(self) -> bool:

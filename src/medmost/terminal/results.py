@@ -32,6 +32,7 @@ CONFIRMATIONS: Final = {
     "retried": _("Queued for retry"),
     "reveals_test": _("The copies are being withdrawn, task"),
     "revoked": _("Consent revoked, link"),
+    "still_held": _("Still held, because they have changed"),
     "signed": _("Signature accepted, document"),
     "run": _("Signed off, run"),
 }

@@ -88,14 +88,25 @@ _WARNINGS: Final = frozenset(
     {"bulk_none", "bulk_partly", "code_none", "held_again", "nothing", "repair_partly"}
 )
 _DAMAGE: Final = re.compile(r"~(delete|overwrite)\.(gosuslugi|emias)\.(\w+)\.([0-9]{1,12})")
+_SKIPPED: Final = re.compile(r"~skipped\.([0-9]{1,12})")
+_SKIPPED_LABEL: Final = Label(
+    "Records that changed after you saw them and were not sent: {count}. Review them again."
+)
 
 
 def said(operation: WriteOperation[Any], wording: str) -> str:
     """Return the `said` parameter for an operation that has run. It reports the effect that was applied."""
     if operation.applied and all(effect.is_empty for effect in operation.applied):
-        return "nothing"
+        return "nothing" + skipped_suffix(operation)
     damage = total_damage(part for effect in operation.applied for part in effect.damage)
-    return wording + "".join(f"~{part.does}.{part.system}.{part.kind}.{part.count}" for part in damage)
+    suffixes = "".join(f"~{part.does}.{part.system}.{part.kind}.{part.count}" for part in damage)
+    return wording + suffixes + skipped_suffix(operation)
+
+
+def skipped_suffix(operation: WriteOperation[Any]) -> str:
+    """Return the part of a `said` parameter that reports the records that had changed."""
+    count = sum(effect.skipped for effect in operation.applied)
+    return f"~skipped.{count}" if count else ""
 
 
 def describe_confirmation(parameter: str, lang: Lang, titles: Titles) -> tuple[str, bool]:
@@ -109,4 +120,6 @@ def describe_confirmation(parameter: str, lang: Lang, titles: Titles) -> tuple[s
         if kind_label(kind, titles) != verbatim(kind)  # a link must not put its own words on the page
     ]
     sentences = [CONFIRMATION_LABELS[lang][wording], *describe_damage(damage, lang, titles, is_done=True)]
-    return " ".join(sentences), wording in _WARNINGS
+    if skipped := _SKIPPED.search(parameter):
+        sentences.append(_SKIPPED_LABEL.text(lang).format(count=int(skipped[1])))
+    return " ".join(sentences), bool(skipped) or wording in _WARNINGS

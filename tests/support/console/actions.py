@@ -4,7 +4,7 @@ import re
 from collections import Counter
 from collections.abc import Awaitable, Callable, Mapping
 from contextlib import AbstractAsyncContextManager
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
@@ -17,6 +17,8 @@ _WARNING = re.compile(r"(Deletes records|Overwrites data) in (\w+) \([^:]+: (\d+
 _BOOKKEEPING = ("session", "journal", "record_view")
 """The prefixes of the tables that also change if a page is only displayed."""
 _ENGLISH = {"Accept": "text/html"}
+UNSEEN = "Невиданова"
+"""A value that no page has displayed."""
 
 
 @dataclass
@@ -38,6 +40,8 @@ class Case:
         spared: Returns what `interfere` has added, if the old form may still change the targets that it
             showed. Without it, the old form must change nothing.
         sends: The number of creates and updates by system that are not overwrites.
+        edit: Gives a target the value `UNSEEN` while the page is open. An action that writes needs it.
+        needs_digest: False if the form has a digest only for its other buttons.
         asks: Whether the action must ask although it deletes and overwrites no record.
         ignored_tables: The tables that even a refused action changes.
         browser: Signs in, if a console role cannot.
@@ -49,6 +53,8 @@ class Case:
     interfere: Callable[[ConsoleEnv], Awaitable[object]] | None
     spared: Callable[[ConsoleEnv], Awaitable[object]] | None = None
     sends: Mapping[str, int] = field(default_factory=dict)
+    edit: Callable[[ConsoleEnv], Awaitable[object]] | None = None
+    needs_digest: bool = True
     asks: bool = False
     role: str = "senior"
     ignored_tables: tuple[str, ...] = ()
@@ -190,12 +196,45 @@ async def check_outdated_form(case: Case, folder: Path) -> None:
             assert await case.spared(env) == unseen, "the outdated form changed what it did not show"
 
 
-async def check_effect_and_repeat(case: Case, folder: Path) -> None:
-    """Check that the systems change as the page has said, and that a second submission changes nothing."""
+def _unseen_values(env: ConsoleEnv) -> Counter[str]:
+    """Count the records with the value `UNSEEN` in each system."""
+    return Counter(
+        side.value
+        for side, system in env.backend.systems.items()
+        for kind in env.backend.context.mappings
+        for ref in system.refs(kind)
+        if UNSEEN in str(system.doc(kind, ref))
+    )
+
+
+async def check_changed_value(case: Case, folder: Path) -> None:
+    """Check that an action does not write a value that a target has received after the page was loaded."""
+    assert case.edit is not None
     async with case.environment(folder) as env:
         click = await case.prepare(env)
         async with case.sign_in(env) as client:
             form = find_form(await open_page(client, click.page), click, case.route)
+            await case.edit(env)
+            assert _unseen_values(env), "the case has changed no value"
+            await env.backend.synchronize()
+            before = _unseen_values(env)
+            await _press(client, form, case.route)
+            await env.backend.synchronize()
+            assert not _unseen_values(env) - before, "the action wrote a value that it did not show"
+
+
+async def check_effect_and_repeat(case: Case, folder: Path) -> None:
+    """Check that the systems change as the page has said, and that a second submission changes nothing.
+
+    Before that, the form is submitted without its digest.
+    """
+    async with case.environment(folder) as env:
+        click = await case.prepare(env)
+        async with case.sign_in(env) as client:
+            form = find_form(await open_page(client, click.page), click, case.route)
+            bare = Form(form.action, [item for item in form.fields if item[0] != "seen"], None)
+            if case.needs_digest and bare != replace(form, question=None):
+                await _assert_changes_nothing(env, case, client, bare, "the form without a digest")
             before = await _state(env, case)
             earlier_writes = _writes(env)
 
@@ -214,5 +253,6 @@ async def check_effect_and_repeat(case: Case, folder: Path) -> None:
                 stated["delete" if does.startswith("Deletes") else "write", system.lower()] += int(count)
             written = _writes(env) - earlier_writes
             assert written == stated, f"the page stated {dict(stated)}, but the action did {dict(written)}"
+            assert not written or case.edit, "the action writes, so it needs `edit`"
 
             await _assert_changes_nothing(env, case, client, form, "the second submission")

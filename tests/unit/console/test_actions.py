@@ -13,7 +13,14 @@ from medmost.operations.discovery import modules_of
 from medmost.operations.effects import Effect
 from support.console import action_cases
 from support.console.action_cases import records, tasks
-from support.console.actions import Case, check_effect_and_repeat, check_outdated_form, find_form, open_page
+from support.console.actions import (
+    Case,
+    check_changed_value,
+    check_effect_and_repeat,
+    check_outdated_form,
+    find_form,
+    open_page,
+)
 
 pytestmark = pytest.mark.filterwarnings("ignore:'imghdr' is deprecated:DeprecationWarning")  # in Apprise
 AREAS = list(modules_of(action_cases))
@@ -36,6 +43,12 @@ def test_every_route_has_a_case_or_an_exemption() -> None:
 @pytest.mark.parametrize("case", [case for case in CASES if case.interfere], ids=str)
 async def test_outdated_form_changes_only_what_it_showed(case: Case, tmp_path: Path) -> None:
     await check_outdated_form(case, tmp_path)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("case", [case for case in CASES if case.edit], ids=str)
+async def test_action_writes_no_value_that_changed_after_the_load(case: Case, tmp_path: Path) -> None:
+    await check_changed_value(case, tmp_path)
 
 
 @pytest.mark.slow

@@ -112,7 +112,7 @@ async def test_conflict_task_has_its_values_and_actions_return_to_it(env: Consol
         _, letter = await client.request("POST", f"{path}/letter", data={"recipient": oid})
         assert "Фамилия. Госуслуги: Чижова; ЕМИАС: Ежова" in letter.decode()
         for action in dict.fromkeys(re.findall(r'action="(/conflicts/\d+\?[^"]*)"', page)):
-            form = {"answer": "emias", "_csrf": client.csrf_token}
+            form = {"answer": "emias", "seen": "?", "_csrf": client.csrf_token}
             async with client.session.post(action.replace("&amp;", "&"), data=form) as response:
                 assert (response.status, response.url.path) == (200, path)
                 last = await response.text()

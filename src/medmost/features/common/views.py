@@ -39,10 +39,14 @@ async def findings_context(
     """Return the variables of `open_findings.html`. `back` names the task, record or run to return to."""
     rows = await ports.run(chosen)
     ids = [row.id for row in rows if row.is_repairable]
+    # With the digest of each finding, the others are still repaired if one of them changes.
+    repairs = [RepairFindings(ids), *(RepairFindings([id_]) for id_ in ids)]
+    whole, *parts = await ports.effects(repairs) if ids else [None]
     return {
         "open_findings": rows,
         "finding_names": await record_names(request, ports, [row.pair for row in rows if row.pair]),
-        "repair_effect": await ports.effect(RepairFindings(ids)) if ids else None,
+        "repair_effect": whole,
+        "finding_effects": parts,
         "repair_query": filter_query(back),
     }
 

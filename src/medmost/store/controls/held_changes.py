@@ -1,13 +1,14 @@
 """Deliveries that a safety stop blocks, and the exemptions that operators grant to individual deliveries.
 
 The `let_through` column of an exempted delivery lists the IDs of the stops that it may bypass, and `DELETES`
-if the operator approved a deletion. The exemption is deleted with the delivery, so the next change to the
-record is blocked again.
+if the operator approved a deletion. The exemption ends with the delivery, or when the record's values change,
+so the next change to the record is blocked again.
 """
 
 from collections.abc import Iterable, Sequence
 from typing import Final, Literal, NamedTuple
 
+from medmost.store.clock import CLOCK_TOLERANCE_SECONDS
 from medmost.store.controls.safety_stops import SafetyStopRow
 from medmost.store.transaction import Transaction, query_in
 
@@ -19,6 +20,17 @@ _DELETES: Final = (
     "(delivery.side = 'gosuslugi' AND pair.g_presence = 'here' AND pair.e_presence = 'gone'))"
 )
 """Matches a pending deletion: the record was deleted in the source system and still exists in the target."""
+_TARGET_EXISTS: Final = (
+    "CASE delivery.side WHEN 'emias' THEN pair.e_presence ELSE pair.g_presence END = 'here'"
+)
+_SOURCE_SEEN_AT: Final = "CASE delivery.side WHEN 'emias' THEN pair.g_seen_at ELSE pair.e_seen_at END"
+_CHANGED: Final = (
+    f"CASE WHEN {_DELETES} THEN COALESCE({_SOURCE_SEEN_AT}, 0) > ? AND {_SOURCE_SEEN_AT} <= ? "
+    f"WHEN delivery.triggers LIKE ? AND {_TARGET_EXISTS} THEN FALSE "
+    "ELSE (COALESCE(pair.g_seen_at, 0) > ? AND pair.g_seen_at <= ?) "
+    "OR (COALESCE(pair.e_seen_at, 0) > ? AND pair.e_seen_at <= ?) END"
+)
+"""Matches a delivery whose record was received in a period. For a deletion, only its tombstone counts."""
 _FILTERS: Final[dict[Which, str]] = {
     "all": "",
     "deletes": f" AND {_DELETES}",
@@ -33,18 +45,32 @@ class HeldDelivery(NamedTuple):
     let_through: str
 
 
+class Listing(NamedTuple):
+    """A list that a user saw at the time `as_of`."""
+
+    as_of: float
+    now: float
+
+    def changed(self) -> tuple[str, list[object]]:
+        """Return the condition that a record has changed since, and its parameters."""
+        period = (self.as_of, self.now + CLOCK_TOLERANCE_SECONDS)  # later times predate a clock correction
+        return f"({_CHANGED})", [*period, f"%:{DELETES}%", *period, *period]
+
+
 class Selection(NamedTuple):
     """The pending deliveries of some kinds. `safety_stop` limits them to those that this stop holds.
 
-    With `unreleased`, the deliveries that are exempt from that stop are omitted. With `as_of`, so are those
-    that were queued later.
+    With `unreleased`, the deliveries that are exempt from that stop are omitted. `listing` selects those that
+    were queued before a list was made, and `part` divides them by whether their records have changed since.
+    The part `unchanged or later` also has the deliveries that were queued later.
     """
 
     kinds: Sequence[str]
     which: Which = "all"
     safety_stop: SafetyStopRow | None = None
     unreleased: bool = False
-    as_of: float | None = None
+    listing: Listing | None = None
+    part: Literal["unchanged", "changed", "unchanged or later"] = "unchanged"
 
     def sql(self) -> tuple[str, list[object]]:
         """Return the FROM and WHERE clauses, and their parameters."""
@@ -53,9 +79,14 @@ class Selection(NamedTuple):
             f"AND delivery.kind IN ({','.join('?' * len(self.kinds)) or 'NULL'}){_FILTERS[self.which]}"
         )
         values: list[object] = [*self.kinds]
-        if self.as_of is not None:
-            query += " AND delivery.first_at <= ?"
-            values.append(self.as_of)
+        if self.listing is not None:
+            changed, period = self.listing.changed()
+            query += {
+                "unchanged": f" AND delivery.first_at <= ? AND NOT {changed}",
+                "changed": f" AND delivery.first_at <= ? AND {changed}",
+                "unchanged or later": f" AND (delivery.first_at > ? OR NOT {changed})",
+            }[self.part]
+            values += [self.listing.as_of, *period]
         if self.safety_stop is not None and self.unreleased:
             # The exemption of an update does not cover the deletion that has replaced it.
             query += (
@@ -91,6 +122,13 @@ def count_by_target(tx: Transaction, selection: Selection) -> dict[tuple[str, st
     held, values = selection.sql()
     query = f"SELECT delivery.side, delivery.kind, COUNT(*) {held} GROUP BY delivery.side, delivery.kind"
     return {(side, kind): int(number) for side, kind, number in tx.execute(query, values)}
+
+
+def count_by_trigger(tx: Transaction, selection: Selection) -> dict[tuple[str, str], int]:
+    """Return the number of selected deliveries by their triggers and kind."""
+    held, values = selection.sql()
+    query = f"SELECT triggers, delivery.kind, COUNT(*) {held} GROUP BY triggers, delivery.kind"
+    return {(triggers, kind): int(number) for triggers, kind, number in tx.execute(query, values)}
 
 
 def last_queued_at(tx: Transaction, selection: Selection) -> float:

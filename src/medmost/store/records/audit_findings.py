@@ -43,7 +43,7 @@ class StoredFinding(NamedTuple):
 
     Attributes:
         side: The system of `ref`, which identifies a record without a pair.
-        body: The finding as JSON.
+        body: The finding as JSON, with a keyed hash of its records' values.
         plan: The planned repair, or an empty string until it is known.
         exposed: 1 if Gosuslugi displays a wrong or outdated personal record.
         basis: Empty if the records have changed since the finding was confirmed.

@@ -153,6 +153,7 @@ CASES = [
         role="admin",
         prepare=_click("/users", "^Add$", name="olga", password=PASSWORD),
         interfere=_operation("user.add", name="olga", role="senior", password=PASSWORD),
+        needs_digest=False,
     ),
     Case(route="/own/code", name="first", prepare=_authenticator, interfere=_new_key("senior")),
     Case(

@@ -2,10 +2,11 @@
 
 from medmost.domain.record import Side
 from medmost.features.reconciliation.runs import store as runs
-from support.console.actions import Case, Click
+from support.console.actions import UNSEEN, Case, Click
 from support.console.findings import audited_finding, spoil
 from support.console.front_desk import FrontDesk
 from support.console.server import ConsoleEnv
+from support.memory.silent_edits import edit_without_version
 
 
 async def _run_list(env: ConsoleEnv) -> Click:
@@ -34,6 +35,11 @@ async def _find_another_field(env: ConsoleEnv) -> None:
     await _audit_results(env)
 
 
+async def _edit_source(env: ConsoleEnv) -> None:
+    (ref,) = env.backend.emias.refs("result")
+    edit_without_version(env.backend, "result", ref, "emias", title=UNSEEN)
+
+
 async def _mismatch(env: ConsoleEnv) -> Click:
     desk = FrontDesk(env)
     await desk.stage("policy", "double-entry")
@@ -58,7 +64,12 @@ async def _mistaken_verdict(env: ConsoleEnv) -> Click:
 CASES = [
     Case(route="/runs", prepare=_run_list, interfere=_audit_results),
     Case(route="/runs/{what:str}/{id_:int}/sign", prepare=_finished_audit, interfere=_sign, asks=True),
-    Case(route="/findings/repair", prepare=_record_with_finding, interfere=_find_another_field),
+    Case(
+        route="/findings/repair",
+        prepare=_record_with_finding,
+        interfere=_find_another_field,
+        edit=_edit_source,
+    ),
     Case(route="/entries/{id_:int}", prepare=_mismatch, interfere=_judge),
     Case(route="/entries/{id_:int}", name="changed", prepare=_mistaken_verdict, interfere=_judge),
 ]

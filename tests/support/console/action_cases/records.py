@@ -7,7 +7,7 @@ from medmost.domain.record import Side
 from medmost.domain.safety_stops import ChangeType
 from medmost.store.controls import safety_stops
 from medmost.store.transaction import Transaction
-from support.console.actions import Case, Click
+from support.console.actions import UNSEEN, Case, Click
 from support.console.server import ConsoleEnv, console_env, policy
 from support.memory.app import mappings
 from support.memory.visits import ANNA, register_anna
@@ -35,6 +35,14 @@ async def _policies(env: ConsoleEnv, numbers: range) -> list[str]:
     refs = [env.backend.emias.put("policy", policy(number)) for number in numbers]
     await env.backend.synchronize()
     return refs
+
+
+async def _rename_first(env: ConsoleEnv) -> None:
+    env.backend.emias.edit("policy", env.backend.emias.refs("policy")[0], lastName=UNSEEN)
+
+
+async def _rename_first_copy(env: ConsoleEnv) -> None:
+    env.backend.gosuslugi.edit("policy", env.backend.gosuslugi.refs("policy")[0], Фамилия=UNSEEN)
 
 
 # ---------------------------------------------------------------- conflicts
@@ -142,6 +150,21 @@ async def _last_copy(env: ConsoleEnv) -> object:
     return [copy for copy in copies if copy["Номер полиса"] == policy(2)["policyNumber"]]
 
 
+async def _complete_stop(env: ConsoleEnv) -> None:
+    refs = await _policies(env, range(2))
+    await env.backend.database.write(lambda tx: safety_stops.hold(tx, "MM-BRAKE-RULES", at=1.0))
+    for ref in refs:
+        _change(env, ref, ChangeType.CHANGES)
+    await env.backend.synchronize()
+
+
+async def _proposed_with_update(env: ConsoleEnv) -> None:
+    await _complete_stop(env)
+    _change(env, env.backend.emias.refs("policy")[-1], ChangeType.DELETES)
+    await env.backend.synchronize()
+    await env.operate("brakes.release", ids=[1], actor="anna", alone=False)
+
+
 async def _proposed_release(env: ConsoleEnv) -> None:
     await _stop(env, ChangeType.DELETES)
     await env.operate("brakes.release", ids=[1], actor="anna", alone=False)
@@ -173,6 +196,13 @@ def _on_failed_correction(label: str) -> Callable[[ConsoleEnv], Awaitable[Click]
     return prepare
 
 
+async def _correct_again(env: ConsoleEnv) -> None:
+    results = mappings()["result"]
+    (ref,) = env.backend.emias.refs("result")
+    fields = results.read(Side.EMIAS, env.backend.emias.doc("result", ref)).fields
+    env.backend.emias.put("result", results.write(Side.EMIAS, fields | {"conclusion": UNSEEN}, None), ref)
+
+
 async def _retry(env: ConsoleEnv) -> None:
     await env.operate("dead.retry", ids=[row["id"] for row in (await env.operate("dead.list"))[1]])
 
@@ -184,11 +214,13 @@ KEEP_GOSUSLUGI = Case(
     name="deletion in a list",
     prepare=_after(_deleted_copies, Click(CONFLICTS, "^Keep: Gosuslugi")),
     interfere=_resolve_first,
+    edit=_rename_first,
 )
 RESOLVE_ALIKE = Case(
     route="/conflicts/{id_:int}/alike",
     prepare=_after(_conflicts, Click("/conflicts/1", "similar.*EMIAS")),
     interfere=_another_similar_conflict,
+    edit=_rename_first,
 )
 APPROVE_RELEASE = Case(
     route="/bulk/{id_:int}/approve",
@@ -196,12 +228,14 @@ APPROVE_RELEASE = Case(
     prepare=_after(_proposed_release, _APPROVE),
     interfere=partial(_change_last, change=ChangeType.DELETES),
     spared=_last_copy,
+    edit=_rename_first_copy,
 )
 CASES = [
     Case(
         route="/conflicts/{id_:int}",
         prepare=_after(_conflicts, Click(CONFLICTS, "^Keep: EMIAS")),
         interfere=_operation("conflicts.resolve", id=1, take="gosuslugi"),
+        edit=_rename_first,
         sends={"gosuslugi": 1},
     ),
     KEEP_GOSUSLUGI,
@@ -210,6 +244,7 @@ CASES = [
         name="deletion on its page",
         prepare=_page_of_deletion,
         interfere=_resolve_first,
+        edit=_rename_first,
     ),
     RESOLVE_ALIKE,
     Case(
@@ -217,6 +252,7 @@ CASES = [
         name="in a list",
         prepare=_after(_conflicts, Click(CONFLICTS, "similar.*EMIAS")),
         interfere=_another_similar_conflict,
+        edit=_rename_first,
     ),
     Case(
         route="/conflicts/{id_:int}/undo",
@@ -228,6 +264,7 @@ CASES = [
         route="/conflicts/{id_:int}/restore",
         prepare=_after(_decided, Click("/conflicts/1", "^Gosuslugi")),
         interfere=_decide_again,
+        edit=_rename_first,
     ),
     Case(
         route="/bulk",
@@ -238,20 +275,31 @@ CASES = [
         route="/bulk/{id_:int}/approve",
         prepare=_after(_proposed, _APPROVE),
         interfere=_operation("bulk.withdraw", id=1),
+        edit=_rename_first,
     ),
     Case(
         route="/bulk/{id_:int}/approve",
         name="deletions",
         prepare=_after(_proposed_deletions, _APPROVE),
         interfere=None,
+        edit=_rename_first,
     ),
     Case(
         route="/bulk/{id_:int}/approve",
         name="undo",
         prepare=_after(_proposed_undo, Click("/bulk/2", "^Approve")),
         interfere=None,
+        edit=_rename_first,
     ),
     APPROVE_RELEASE,
+    Case(
+        route="/bulk/{id_:int}/approve",
+        name="complete stop",
+        prepare=_after(_proposed_with_update, _APPROVE),
+        interfere=None,
+        edit=_rename_first,
+        sends={"gosuslugi": 1},
+    ),
     Case(
         route="/bulk/{id_:int}/withdraw",
         prepare=_after(_proposed, Click("/bulk/1", "^Withdraw")),
@@ -275,12 +323,36 @@ CASES = [
         name="of one user",
         prepare=_after(_resolved_alike, Click("/bulk/1", "^Restore")),
         interfere=_operation("conflicts.restore", id=1, take="gosuslugi"),
+        edit=_rename_first,
     ),
     Case(
         route="/brakes/{id_:int}",
         prepare=_after(partial(_stop, change=ChangeType.CHANGES), _RESUME),
         interfere=partial(_change_last, change=ChangeType.CHANGES),
         spared=_last_copy,
+        edit=_rename_first,
+        sends={"gosuslugi": 2},
+        asks=True,
+    ),
+    Case(
+        route="/brakes/{id_:int}",
+        name="selected",
+        prepare=_after(
+            partial(_stop, change=ChangeType.CHANGES),
+            Click(
+                "/brakes/1", "^Allow selected", {"reason": "confirmed", "id": ["1.gosuslugi", "2.gosuslugi"]}
+            ),
+        ),
+        interfere=None,
+        edit=_rename_first,
+        sends={"gosuslugi": 2},
+    ),
+    Case(
+        route="/brakes/{id_:int}",
+        name="complete",
+        prepare=_after(_complete_stop, _RESUME),
+        interfere=None,
+        edit=_rename_first,
         sends={"gosuslugi": 2},
         asks=True,
     ),
@@ -298,8 +370,15 @@ CASES = [
         name="retry",
         prepare=_on_failed_correction("^Retry"),
         interfere=_retry,
+        edit=_correct_again,
         sends={"gosuslugi": 1},
     ),
-    Case(route="/dead", name="discard", prepare=_on_failed_correction("^Discard"), interfere=_retry),
+    Case(
+        route="/dead",
+        name="discard",
+        prepare=_on_failed_correction("^Discard"),
+        interfere=_retry,
+        edit=_correct_again,
+    ),
 ]
 EXEMPT: dict[str, str] = {}

@@ -203,6 +203,7 @@ CASES = [
         name="disconnect",
         prepare=_after(click=Click("/clinics", "^Disconnect$")),
         interfere=None,
+        needs_digest=False,
     ),
     _Case(
         route="/limits/{place:str}",

@@ -11,7 +11,7 @@ from medmost.store.transaction import Transaction
 from medmost.sync.commit import finish
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
-from support.console.actions import Case, Click
+from support.console.actions import UNSEEN, Case, Click
 from support.console.server import ConsoleEnv
 from support.memory.clinic import ANNA, FIRST, SECOND, VERA, ZOYA
 from support.memory.patients import document, result
@@ -196,6 +196,7 @@ CASES = [
         route="/pairs/{pair:int}/identity",
         prepare=_quarantined_card,
         interfere=lambda env: _card(env, FIRST, VERA),
+        edit=lambda env: _card(env, FIRST, ZOYA | {"insurer_name": UNSEEN}),
         sends={"gosuslugi": 1},
     ),
     *(

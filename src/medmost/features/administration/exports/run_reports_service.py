@@ -39,6 +39,8 @@ async def make_report(app: App, request: MakeReport) -> ReportFile:
         content = await asyncio.to_thread(result_file, run, suffix, kinds, request.lang)
     else:
         report = msgspec.convert(stored, AuditReport)
+        for position in run.repaired:
+            report.findings[position].plan = f"repaired; {report.findings[position].plan}"
         signed = (run.signed_by, run.signed_at or "") if run.signed_by else None
         content = await asyncio.to_thread(report_file, report, suffix, kinds, request.lang, signed=signed)
     entry = {"act": "export", "what": f"{request.what} {request.id}", "actor": request.actor}

@@ -91,7 +91,7 @@ async def code(request: WebRequest, ports: Ports) -> Response[str] | Redirect:
     secret = str(form.get("secret", ""))
     try:
         recovery_codes = await ports.auth.enable_totp(
-            user, secret, str(form.get("code", "")), form.get("seen")
+            user, secret, str(form.get("code", "")), str(form.get("seen", ""))
         )
     except Fatal as error:
         return await _render_page(request, ports, error, secret=secret)
@@ -129,7 +129,7 @@ async def remove_passkey(request: WebRequest, ports: Ports) -> Response[str] | R
     user = _require_local_user(request)
     form = await request.form()
     try:
-        is_removed = await ports.auth.remove_passkey(user, str(form.get("id", "")), form.get("seen"))
+        is_removed = await ports.auth.remove_passkey(user, str(form.get("id", "")), str(form.get("seen", "")))
     except Fatal as error:
         return await _render_page(request, ports, error)
     return Redirect(f"/own?said={'passkey_removed' if is_removed else 'nothing'}", status_code=303)

@@ -5,6 +5,7 @@ executed, it is skipped and reported in the result.
 """
 
 from collections import Counter
+from collections.abc import Iterable
 from contextlib import suppress
 from functools import partial
 from typing import Any, Final
@@ -14,7 +15,8 @@ from msgspec import UNSET, convert, structs, to_builtins
 from medmost.app import App
 from medmost.domain.errors import Fatal, MedmostError
 from medmost.domain.merge import WHOLE_RECORD
-from medmost.domain.record import SYSTEM_NAMES, Side
+from medmost.domain.patients.identity import ATTRIBUTES
+from medmost.domain.record import POLICY, SYSTEM_NAMES, Side
 from medmost.features.common.service import (
     append_journal_entry,
     build_record_filter,
@@ -61,6 +63,7 @@ from medmost.store.records.conflicts import StoredConflict
 from medmost.store.records.indexes import causes
 from medmost.store.records.outbox import deliveries
 from medmost.store.transaction import Transaction
+from medmost.sync.pairs.working_set import WorkingSet
 from medmost.translation import gettext as _
 
 ACTIONS: Final = ("conflicts.resolve", "dead.retry", "dead.drop", "pairs.release")
@@ -226,10 +229,20 @@ def approval_effect(tx: Transaction, app: App, request: ApproveBulk) -> Effect:
     removals = _removals(tx, app, bulk) if bulk.damage is None else bulk.damage
     damage = [Damage(*part) for parts in removals.values() for part in parts]
     losses: tuple[Loss, ...] = (failed_deliveries.UNSENT,) if bulk.act == "dead.drop" else ()
+    if bulk.act == "conflicts.resolve" and not bulk.how.get("leave"):
+        losses = _link_warnings(bulk.sums)
     if bulk.act == RELEASE_ACTION and "only" not in bulk.how:
         text = _("Also sends the other changes that the safety stop held at the time of the proposal.")
         losses = (Loss("stop", text),)
-    return Effect((f"proposal {bulk.id}",), total_damage(damage + _overwrites(bulk)), losses)
+    skipped = safety_stops.count_unseen_in(tx, app, bulk) if bulk.act == RELEASE_ACTION else 0
+    return Effect((f"proposal {bulk.id}",), total_damage(damage + _overwrites(bulk)), losses, skipped=skipped)
+
+
+def _link_warnings(fields: Iterable[str]) -> tuple[Loss, ...]:
+    """Return a warning if one of these fields, each given as `kind.field`, identifies a patient."""
+    text = _("A link is suspended if its policy may then describe another person.")
+    is_identifying = not {f"{POLICY}.{name}" for name in ATTRIBUTES}.isdisjoint(fields)
+    return (Loss("links", text),) if is_identifying else ()
 
 
 def _overwrites(bulk: StoredBulk) -> list[Damage]:
@@ -325,7 +338,8 @@ def _similar_group(
     if len(ids) > MAX_WITHOUT_APPROVAL:  # the approver reviews the list
         return conflict, ids, Effect((f"like conflict {conflict.id}: propose {take}",), summary=summary)
     damage = Damage("overwrite", Side(take).other.value, conflict.kind, len(ids))
-    return conflict, ids, Effect(tuple(f"conflict {id_}: {take}" for id_ in ids), (damage,), summary=summary)
+    losses = _link_warnings([f"{conflict.kind}.{conflict.field}"])
+    return conflict, ids, Effect(tuple(f"conflict {id_}: {take}" for id_ in ids), (damage,), losses, summary)
 
 
 async def undo_bulk(app: App, request: UndoBulk) -> Bulk:
@@ -518,8 +532,9 @@ async def _preview(app: App, bulk: StoredBulk, after: int, *, values: bool = Fal
                 if (conflict := conflicts.by_id(tx, app.context.cipher, id_)) is not None
             ]
             rows = pairs.by_ids(tx, app.context.cipher, [conflict.pair for conflict in stored])
+            work = WorkingSet(tx, app.context)
             return [
-                to_builtins(conflict_line(app, conflict, rows.get(conflict.pair), values))
+                to_builtins(conflict_line(app, work, conflict, rows.get(conflict.pair), values))
                 for conflict in stored
             ]
         ids = {id_: int(str(id_).partition(".")[0]) for id_ in batch}

@@ -20,7 +20,7 @@ from medmost.features.daily_work.bulk.schemas import (
 from medmost.features.daily_work.tasks.schemas import ShowTask
 from medmost.features.records.conflicts.views import bulk_undo_offer, conflict_context
 from medmost.i18n.labels import Choices, Label
-from medmost.web.confirmations import said
+from medmost.web.confirmations import said, skipped_suffix
 from medmost.web.filters import filter_query, list_query, to_operation_fields, valid_filters
 from medmost.web.guards import WebRequest, page_language
 from medmost.web.params import Id, Ports, current_user
@@ -159,9 +159,8 @@ async def proposal(request: WebRequest, ports: Ports, id_: Id) -> Response[str]:
 async def approve(ports: Ports, id_: Id) -> Redirect:
     approval = ApproveBulk(id_, undo=True)
     has_skipped = approval.exit_code(await ports.run(approval))
-    return Redirect(
-        f"/bulk/{id_}?said={'bulk_partly' if has_skipped else said(approval, 'bulk_done')}", status_code=303
-    )
+    wording = "bulk_partly" + skipped_suffix(approval) if has_skipped else said(approval, "bulk_done")
+    return Redirect(f"/bulk/{id_}?said={wording}", status_code=303)
 
 
 @post("/bulk/{id_:int}/undo", include_in_schema=False, opt=WORK, status_code=303)

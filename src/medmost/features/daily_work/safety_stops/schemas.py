@@ -136,6 +136,7 @@ class SafetyStopReleased(Struct, omit_defaults=True):
     Attributes:
         released: The IDs of the safety stops that were fully released.
         let_through: The number of individually released changes.
+        still_held: The number of changes that stay held, because they were made after `as_of`.
         open_kind: The kind that was released, if only one was.
         proposal: The ID of the proposal, if deletions need approval. In that case, nothing was released.
         pending: True if the release awaits approval, and the safety stop is still active.
@@ -143,6 +144,7 @@ class SafetyStopReleased(Struct, omit_defaults=True):
 
     released: list[int]
     let_through: int = 0
+    still_held: int = 0
     open_kind: str = ""
     proposal: int | None = None
     pending: bool = False
@@ -159,7 +161,7 @@ class ReleaseSafetyStops(WriteOperation[SafetyStopReleased]):
     `reason` explains why it is safe to resume. `only` releases individual changes. `kind` releases one kind
     from a safety stop that applies to all kinds. Deletions need approval by a second user, unless the request
     comes from the command line, or from an API token (`by_token`) while `console.api_approval` is off.
-    With `as_of`, the suspect changes that were queued after that time stay held.
+    With `as_of`, the suspect changes that were made after that time stay held.
     """
 
     ids: list[int]

@@ -124,7 +124,7 @@ async def release(request: WebRequest, ports: Ports, id_: Id) -> Response[str] |
     form = await request.form()
     scope = str(form.get("scope", "all"))
     reason = str(form.get("reason", "")).strip()
-    operation = ReleaseSafetyStops([id_], reason=reason)
+    operation = ReleaseSafetyStops([id_], reason=reason, as_of=0.0)  # without its time, nothing was listed
     if re.fullmatch(r"[0-9]{1,12}(\.[0-9]{1,20})?", as_of := str(form.get("as_of", ""))):
         operation.as_of = float(as_of)
     if scope == "marked":
@@ -142,5 +142,5 @@ async def release(request: WebRequest, ports: Ports, id_: Id) -> Response[str] |
     if result.proposal is not None:
         return Redirect(f"/bulk/{result.proposal}?said={said(operation, 'brake_proposed')}", status_code=303)
     if result.released:
-        return Redirect("/brakes?said=brake", status_code=303)
+        return Redirect(f"/brakes?said={said(operation, 'brake')}", status_code=303)
     return Redirect(f"/brakes/{id_}?said={said(operation, 'brake_partly')}", status_code=303)

@@ -11,11 +11,14 @@ from medmost.domain.pair import Pair
 from medmost.domain.record import BOTH, POLICY, Fields, Side
 from medmost.domain.states import View
 from medmost.features.common.service import coded_value_labels, field_title
+from medmost.features.reconciliation.audit.open_findings import body_of, finding_of, tag_of
+from medmost.features.reconciliation.audit.repair import SIDE_EFFECTS, values_tag
 from medmost.features.reconciliation.audit.schemas import AuditFinding
 from medmost.features.reconciliation.runs.schemas import FieldValues, ShowFindingValues, ShowRun
 from medmost.features.reconciliation.runs.service import show_run
 from medmost.operations.viewer import disclose
-from medmost.store.records import pairs
+from medmost.store.records import audit_findings, pairs
+from medmost.store.records.audit_findings import StoredFinding
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.consents.authorization import Access, authorize
 from medmost.sync.pairs.context import Context, MappedObservation
@@ -70,8 +73,24 @@ async def _permitted_values(app: App, finding: AuditFinding) -> dict[Side, Field
     if (ids := await app.database.read(find_pairs)) is None:
         return {}
     disclose(View.RECORD, *ids)
+    await _store_tag(app, finding, values_tag(app.context, finding, records.values()))
     fetched = {side: record.reading.fields for side, record in records.items() if record.reading}
     return {side: fetched.get(side, {}) for side in BOTH}
+
+
+async def _store_tag(app: App, finding: AuditFinding, tag: str) -> None:
+    """Bind the repair of an open finding to the displayed values, which may be newer than its last check."""
+
+    def outdated(tx: Transaction) -> list[StoredFinding]:
+        rows = audit_findings.by_ids(tx, [finding.id])
+        return [
+            row._replace(body=body_of(finding_of(row), tag))
+            for row in rows
+            if row.what not in SIDE_EFFECTS and tag_of(row) != tag
+        ]
+
+    if await app.database.read(outdated):
+        await app.database.write(lambda tx: audit_findings.save(tx, outdated(tx), keeps_basis=True))
 
 
 def _permitted_pairs(

@@ -7,10 +7,12 @@ from copy import deepcopy
 from functools import partial
 from typing import Final
 
+from msgspec import structs
+
 from medmost.app import App
 from medmost.domain.errors import MedmostError
 from medmost.features.common.service import append_journal_entry
-from medmost.features.reconciliation.audit.open_findings import finding_of, recheck
+from medmost.features.reconciliation.audit.open_findings import finding_of, recheck, tag_of
 from medmost.features.reconciliation.audit.repair import find_undelivered, repair
 from medmost.features.reconciliation.audit.report import describe_repair
 from medmost.features.reconciliation.audit.schemas import (
@@ -21,7 +23,7 @@ from medmost.features.reconciliation.audit.schemas import (
     RepairFindings,
     RepairSummary,
 )
-from medmost.operations.effects import Damage, Effect, total_damage
+from medmost.operations.effects import Damage, Effect, Unconfirmed, total_damage
 from medmost.store.records import audit_findings
 from medmost.store.records.audit_findings import StoredFinding
 from medmost.store.transaction import Transaction
@@ -83,7 +85,7 @@ def _effect_of(app: App, rows: Sequence[StoredFinding]) -> Effect:
         return Effect()
     plans = join("; ", dict.fromkeys(_describe(app, row) for row in rows))
     return Effect(
-        targets=tuple(f"finding {row.id}: {row.plan}" for row in rows),
+        targets=tuple(f"finding {row.id}: {row.plan} {tag_of(row)}" for row in rows),
         damage=total_damage(part for row in rows for part in _damage(row)),
         summary=_(t"Findings to repair: {len(rows)}. {plans}."),
     )
@@ -98,15 +100,31 @@ def _damage(row: StoredFinding) -> Iterator[Damage]:
                 yield Damage("overwrite", system, row.kind)
 
 
+def _seen_findings(app: App, rows: list[StoredFinding], seen: str | None) -> list[StoredFinding]:
+    """Return the findings that `seen` covers, with the digest of them all or with the digest of each."""
+    if seen is None or _effect_of(app, rows).digest in seen.split():
+        return rows
+    return [row for row in rows if _effect_of(app, [row]).digest in seen.split()]
+
+
 async def repair_findings(app: App, request: RepairFindings) -> RepairSummary:
-    """Read the records of these findings again, and repair them if their plans are still those displayed.
+    """Read the records of these findings again, and repair those whose plans and values have not changed.
 
     Errors from the systems are propagated.
+
+    Raises:
+        Unconfirmed: MM-ACTION-STALE if all of the findings have changed.
     """
 
     def claim(tx: Transaction) -> list[StoredFinding]:
-        rows = _selected(tx, app, request)
-        if request.confirm(_effect_of(app, rows)):
+        current = _selected(tx, app, request)
+        rows = _seen_findings(app, current, request.seen)
+        skipped = len(current) - len(rows)
+        if skipped and not rows:  # the refusal offers no confirmation, because it displays no values
+            message = _(t"Nothing was repaired. Findings that changed after you saw them: {skipped}.")
+            raise Unconfirmed("MM-ACTION-STALE", message, Effect())
+        request.applied.append(structs.replace(_effect_of(app, rows), skipped=skipped))
+        if rows:
             # They are no longer current, so a repeated request finds nothing to do.
             audit_findings.save(tx, [row._replace(basis="") for row in rows], keeps_basis=True)
             entry = {"act": "audit.repair.ask", "actor": request.actor, "findings": len(rows)}
@@ -118,8 +136,9 @@ async def repair_findings(app: App, request: RepairFindings) -> RepairSummary:
         if not (rows := await app.database.write(claim)):
             return RepairSummary()
         findings = [finding_of(row) for row in rows]
+        tags = None if request.seen is None else {row.id: tag_of(row) for row in rows}
         try:
-            totals = await repair(app.context, app.database, app.systems, findings)
+            totals = await repair(app.context, app.database, app.systems, findings, tags)
         except MedmostError:
             await app.database.write(partial(audit_findings.save, rows=rows, keeps_basis=True))
             raise
@@ -130,7 +149,9 @@ async def repair_findings(app: App, request: RepairFindings) -> RepairSummary:
     def finish(tx: Transaction) -> None:
         audit_findings.delete(tx, [row.id for row in rows if row.id not in left])
         audit_findings.save(tx, [row for row in rows if row.id in left], keeps_basis=True)
-        counts = {"findings": len(rows), "repaired": totals.written}
+        unwritten = {finding.id for finding in (*totals.left, *totals.held, *totals.pending)}
+        ids = [row.id for row in rows if row.id not in unwritten]
+        counts = {"findings": len(rows), "repaired": totals.written, "ids": ids}
         append_journal_entry(tx, app, {"act": "audit.repair.end", "actor": request.actor, **counts})
 
     await app.database.write(finish)

@@ -4,7 +4,7 @@ A finding with a queued write is not stored, because its record already shows th
 gets a task unless polling may still end it, or its repair would only wait for a stage.
 """
 
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from datetime import datetime
 from functools import partial
@@ -18,7 +18,7 @@ from medmost.domain.record import BOTH, Side
 from medmost.features.reconciliation.audit.compare import Classifier
 from medmost.features.reconciliation.audit.confirmation import RECENT_CHANGE_SECONDS
 from medmost.features.reconciliation.audit.known_state import KnownPair, find_known_pairs
-from medmost.features.reconciliation.audit.repair import SIDE_EFFECTS, find_owner, locations_of, plan
+from medmost.features.reconciliation.audit.repair import SIDE_EFFECTS, Planned, find_owner, locations_of, plan
 from medmost.features.reconciliation.audit.schemas import MISSING_AT, WRONG_COPIES, AuditFinding, AuditReport
 from medmost.store.controls import stages
 from medmost.store.records import audit_findings
@@ -39,18 +39,29 @@ def finding_of(row: StoredFinding) -> AuditFinding:
     return msgspec.json.decode(row.body, type=AuditFinding)
 
 
+def tag_of(row: StoredFinding) -> str:
+    """Return the `values_tag` of a finding's records when they were last read."""
+    return str(msgspec.json.decode(row.body).get("tag", ""))
+
+
+def body_of(finding: AuditFinding, tag: str) -> str:
+    """Return the stored form of a finding. The tag is no field of it, because reports contain those."""
+    return msgspec.json.encode(msgspec.to_builtins(finding) | {"tag": tag}).decode()
+
+
 async def track(
     app: App,
     report: AuditReport,
     unresolved: Sequence[AuditFinding],
-    missed: Collection[str] = (),
+    planned: Planned | None = None,
     *,
     is_settling: bool = False,
 ) -> None:
     """Replace the stored findings of the audited kinds.
 
-    `missed` has the IDs of those that polling will not end. With `is_settling`, no task opens yet.
+    With `is_settling`, no task opens yet.
     """
+    missed, tags = planned or Planned(set(), {})
     started_at = datetime.fromisoformat(report.started).timestamp()
 
     def write(tx: Transaction) -> None:
@@ -63,7 +74,8 @@ async def track(
             for row in audit_findings.of_kind(tx, kind)
             if not (row.what == "document_lost" and counts.registry_unavailable)
         ]
-        _replace(tx, app.context, previous, unresolved, bases=bases, missed=() if is_settling else missed)
+        stored = Planned(set() if is_settling else missed, tags)
+        _replace(tx, app.context, previous, unresolved, bases=bases, planned=stored)
 
     await app.database.write(write)
     if unresolved and not is_settling:
@@ -97,12 +109,12 @@ async def recheck(app: App, rows: Sequence[StoredFinding]) -> None:
     classifier = Classifier(app.context, app.database, app.systems)
     await classifier.add_earlier_findings(earlier)
     confirmed = (await classifier.confirm((0.0, 0.0))).findings
-    missed = await plan(app.context, app.database, app.systems, confirmed)
+    planned = await plan(app.context, app.database, app.systems, confirmed)
 
     def write(tx: Transaction) -> None:
         ids = {row.id for row in rows} | {finding.id for finding in confirmed}
         previous = audit_findings.by_ids(tx, ids, only_current=False)
-        _replace(tx, app.context, previous, confirmed, bases=bases, missed=missed)
+        _replace(tx, app.context, previous, confirmed, bases=bases, planned=planned)
 
     await app.database.write(write)
 
@@ -123,7 +135,7 @@ def _replace(
     findings: Sequence[AuditFinding],
     *,
     bases: Mapping[int, str],
-    missed: Collection[str],
+    planned: Planned,
 ) -> None:
     """Store findings in place of the previous ones. `bases` describes their pairs before they were read."""
     now = context.clock.now()
@@ -148,7 +160,7 @@ def _replace(
             basis = bases.get(owner.pair, "")
         before = earlier.get(finding.id)
         due_at = (before and before.due_at) or now + POLLING_GRACE_SECONDS
-        is_missed = finding.id in missed or finding.what in SIDE_EFFECTS or due_at <= now
+        is_missed = finding.id in planned.missed or finding.what in SIDE_EFFECTS or due_at <= now
         opened_at = (before and before.opened_at) or (now if is_missed else None)
         rows[finding.id] = StoredFinding(
             id=finding.id,
@@ -157,7 +169,7 @@ def _replace(
             pair=owner.pair if owner else None,
             side=side.value,
             ref=ref,
-            body=msgspec.json.encode(finding).decode(),
+            body=body_of(finding, planned.tags.get(finding.id, "")),
             plan=finding.plan,
             exposed=int(finding.what in _SHOWN_WRONGLY and _is_on_display(context, finding)),
             basis=basis,

@@ -5,8 +5,9 @@ changes. A plan does the same work in a transaction that is rolled back, so it p
 """
 
 import asyncio
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from functools import partial
+from typing import NamedTuple
 
 import msgspec
 
@@ -82,13 +83,35 @@ class _BatchResult(msgspec.Struct):
         return owner is not None and owner.pair in self.repaired and self.repaired[owner.pair].passes_trial
 
 
+class Planned(NamedTuple):
+    """The IDs of the findings that polling will not end, and the `values_tag` of each planned finding."""
+
+    missed: set[str]
+    tags: dict[str, str]
+
+
+def values_tag(context: Context, finding: AuditFinding, records: Iterable[MappedObservation]) -> str:
+    """Return a keyed hash of the values in a finding's records. It cannot be used to guess a value."""
+    values = {
+        record.observation.side.value: sorted(record.reading.fields.items())
+        for record in records
+        if record.reading and record.observation.ref == finding.refs.get(record.observation.side.value)
+    }
+    return context.cipher.tag("finding", repr((finding.id, sorted(values.items()))))
+
+
 async def repair(
-    context: Context, database: Database, systems: Mapping[Side, System], findings: Sequence[AuditFinding]
+    context: Context,
+    database: Database,
+    systems: Mapping[Side, System],
+    findings: Sequence[AuditFinding],
+    tags: Mapping[str, str] | None = None,
 ) -> RepairSummary:
     """Read the records of these findings again and ingest them, in one transaction per batch.
 
     If records differ although neither has changed, their baseline is discarded (`sync.inbound.repair`), so
-    the field's owner wins or an operator decides. Errors from the systems are propagated.
+    the field's owner wins or an operator decides. With `tags`, a finding is left if its `values_tag` differs.
+    Errors from the systems are propagated.
     """
     totals = RepairSummary()
     correlation = context.new_correlation_id()
@@ -107,7 +130,17 @@ async def repair(
         ]
         for start in range(0, len(kind_findings), PAGE):
             batch = kind_findings[start : start + PAGE]
-            records, lost = await _fetch_records(context, database, systems, batch)
+            while batch:
+                records, lost = await _fetch_records(context, database, systems, batch)
+                changed = [
+                    item for item in batch if tags and tags[item.id] != values_tag(context, item, records)
+                ]
+                if not changed:
+                    break
+                totals.left += changed
+                batch = [item for item in batch if item not in changed]
+            else:
+                continue
             limit = await _witness_deletions(context, database, systems, records)
             work = partial(
                 _repair_batch,
@@ -207,8 +240,8 @@ async def release_quarantined(
 
 async def plan(
     context: Context, database: Database, systems: Mapping[Side, System], findings: Sequence[AuditFinding]
-) -> set[str]:
-    """Set the `plan` of each finding, and return the IDs of those that polling will not end.
+) -> Planned:
+    """Set the `plan` of each finding.
 
     Examples are `gosuslugi create`, `emias put phone` and `person conflict`. During double entry, medmost
     only withdraws wrong copies, so any other plan is a manual action: `person enter_emias` for a record that
@@ -217,7 +250,8 @@ async def plan(
     Neither the systems nor the database are modified. Errors from the systems are propagated.
     """
     double_entry_kinds = await database.read(_double_entry_kinds)
-    missed = set()
+    missed: set[str] = set()
+    tags: dict[str, str] = {}
     for kind in context.mappings:
         kind_findings = [
             finding
@@ -229,6 +263,7 @@ async def plan(
             records, lost = await _fetch_records(context, database, systems, batch)
             known = await database.read(partial(find_known_pairs, kind=kind, locations=locations_of(batch)))
             missed |= {item.id for item in batch if _was_missed(context, item, known, records, lost)}
+            tags |= {item.id: values_tag(context, item, records) for item in batch}
             await _witness_deletions(context, database, systems, records)
             try:
                 await database.write(
@@ -246,7 +281,7 @@ async def plan(
                         and not finding.plan.startswith("person ")
                     ):
                         finding.plan = f"person {MANUAL_ACTIONS.get(finding.what, 'correct')}"
-    return missed
+    return Planned(missed, tags)
 
 
 def _was_missed(

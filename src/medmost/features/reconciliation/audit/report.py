@@ -14,7 +14,7 @@ import msgspec
 
 from medmost.domain.errors import Fatal
 from medmost.domain.kinds import Kind
-from medmost.domain.values.moscow_time import MOSCOW
+from medmost.domain.values.moscow_time import MOSCOW, moscow_time
 from medmost.features.reconciliation.audit.period import in_sync_share
 from medmost.features.reconciliation.audit.report_text import LABELS, Labels, Lang, label
 from medmost.features.reconciliation.audit.schemas import AuditFinding, AuditReport, KindCounts
@@ -74,9 +74,11 @@ def report_file(
     sheets = _sheets(report, kinds, lang)
     if signed:
         header = [label("approver", lang), label("signed_at", lang)]
-        sheets["signed"] = ReportTable(header, [list(signed)])
+        sheets["signed"] = ReportTable(header, [[signed[0], local_time(signed[1], lang)]])
     variables: dict[str, Any] = {
         "report": report,
+        "started": local_time(report.started, lang),
+        "finished": local_time(report.finished, lang),
         "titles": titles,
         "categories": CATEGORIES,
         "bars": bars(report),
@@ -125,6 +127,13 @@ def write_report_file(path: Path, content: bytes) -> None:
         raise Fatal("MM-AUDIT-REPORT", _(t"could not write the report: {message}")) from error
 
 
+def local_time(timestamp: str | None, lang: Lang) -> str:
+    """Convert a time in ISO 8601 format to Moscow time. A missing time becomes an empty string."""
+    if not timestamp:
+        return ""
+    return f"{moscow_time(datetime.fromisoformat(timestamp).timestamp(), lang)} ({label('moscow', lang)})"
+
+
 def _titles(kinds: Mapping[str, Kind], lang: Lang) -> dict[str, str]:
     return {name: kind.title.text(lang) for name, kind in kinds.items()}
 
@@ -168,9 +177,9 @@ def _slice_rows(report: AuditReport, titles: Mapping[str, str], lang: Lang) -> l
         [
             titles[part.kind],
             label(f"at_{part.system}", lang),
-            part.since or "–",
-            part.until,
-            part.verified_at or label("not_verified", lang),
+            local_time(part.since, lang) or "–",
+            local_time(part.until, lang),
+            local_time(part.verified_at, lang) or label("not_verified", lang),
         ]
         for part in report.slices
     ]
@@ -236,7 +245,9 @@ def describe_repair(plan: str, kind: Kind, lang: Lang) -> str:
     parts = []
     for part in filter(None, plan.split("; ")):
         target, __, action = part.partition(" ")
-        if action.startswith("lost_"):  # the clinic must act
+        if target == "repaired":
+            parts.append(label("was_repaired", lang))
+        elif action.startswith("lost_"):  # the clinic must act
             parts.append(label(action, lang))
         elif target == "person":
             parts.append(label("by_person", lang) + (f": {label(action, lang)}" if action else ""))

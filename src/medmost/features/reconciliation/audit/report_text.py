@@ -18,6 +18,8 @@ _LABELS: Final[dict[str, Message]] = {
     "unhealthy": _("New differences were found"),
     "started": _("Started"),
     "finished": _("Finished"),
+    "moscow": _("Moscow time"),
+    "was_repaired": _("Repaired"),
     "signed": _("Signed off"),
     "approver": _("Approver"),
     "signed_at": _("Signed at"),

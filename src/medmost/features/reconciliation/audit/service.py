@@ -18,7 +18,13 @@ from medmost.features.reconciliation.audit.lost_period import LostRecord
 from medmost.features.reconciliation.audit.owner_changes import ingest_owner_changes
 from medmost.features.reconciliation.audit.period import compared_periods
 from medmost.features.reconciliation.audit.period_report import write_period
-from medmost.features.reconciliation.audit.repair import find_undelivered, plan, release_quarantined, repair
+from medmost.features.reconciliation.audit.repair import (
+    Planned,
+    find_undelivered,
+    plan,
+    release_quarantined,
+    repair,
+)
 from medmost.features.reconciliation.audit.report import check_target, finding_rows, write_report
 from medmost.features.reconciliation.audit.restores import changed_around_restore
 from medmost.features.reconciliation.audit.schedule import SCHEDULE, count_result
@@ -140,9 +146,9 @@ async def _process_report(
 ) -> dict[str, Any]:
     """Plan the repair and apply it if requested, then store the report and send notifications."""
     repaired = None
-    missed: set[str] = set()
+    planned = Planned(set(), {})
     try:
-        missed = await plan(app.context, app.database, app.systems, report.findings)
+        planned = await plan(app.context, app.database, app.systems, report.findings)
     except Transient:  # the findings are still valid without a repair plan
         run.summary["planned"] = False
     lost_period.add_to_report(report, lost, is_recovered=request.repair)
@@ -159,7 +165,7 @@ async def _process_report(
     await _update_gates(app, report, [*unresolved, *(repaired.pending if repaired else ())])
     # The writes of a repair can also end the findings that it has left, such as a missing parent.
     is_settling = repaired is not None and bool(repaired.pending or lost)
-    await open_findings.track(app, report, unresolved, missed, is_settling=is_settling)
+    await open_findings.track(app, report, unresolved, planned, is_settling=is_settling)
     result = report.as_json()
     run.summary |= report.summary()
     if repaired is not None:

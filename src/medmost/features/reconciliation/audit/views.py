@@ -37,7 +37,7 @@ from medmost.features.reconciliation.runs.schemas import (
     StartRun,
 )
 from medmost.i18n.formatting import compared, format_value
-from medmost.web.confirmations import said
+from medmost.web.confirmations import said, skipped_suffix
 from medmost.web.csv_export import XLSX
 from medmost.web.filters import MAX_DIGITS, return_address
 from medmost.web.guards import WebRequest, page_language
@@ -113,9 +113,11 @@ async def repair(request: WebRequest, ports: Ports) -> Redirect:
     operation = RepairFindings(ids[:MAX_OPEN_FINDINGS])
     totals = await ports.run(operation)
     if totals.left or totals.held:
-        confirmation = "repair_partly"
+        confirmation = "repair_partly" + skipped_suffix(operation)
+    elif totals.pending or not totals.queued:
+        confirmation = said(operation, "repair_queued")
     else:
-        confirmation = said(operation, "repair_queued") if totals.pending or not totals.queued else "repaired"
+        confirmation = "repaired" + skipped_suffix(operation)
     default = "/tasks"
     for name, page in (("run", "/runs/audit"), ("pair", "/pairs")):
         number = request.query_params.get(name, "")

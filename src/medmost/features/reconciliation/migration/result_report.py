@@ -9,7 +9,7 @@ from typing import Any, Final
 import msgspec
 
 from medmost.domain.kinds import Kind
-from medmost.features.reconciliation.audit.report import COLUMNS, finding_rows, render_report
+from medmost.features.reconciliation.audit.report import COLUMNS, finding_rows, local_time, render_report
 from medmost.features.reconciliation.audit.report_text import LABELS as AUDIT_LABELS
 from medmost.features.reconciliation.audit.report_text import Lang
 from medmost.features.reconciliation.migration.schemas import ComparedKinds
@@ -50,15 +50,15 @@ def result_file(run: ReportedRun, suffix: str, kinds: Mapping[str, Kind], lang: 
     verdict = "not_audited" if compared is None else "healthy" if compared.healthy else "unhealthy"
     rows: list[list[Any]] = [
         [label("title"), run.id],
-        [label("started"), run.started_at or ""],
-        [label("finished"), run.finished_at or ""],
+        [label("started"), local_time(run.started_at, lang)],
+        [label("finished"), local_time(run.finished_at, lang)],
         [label("records_read"), result.read],
         *([label("read_error"), f"{source} {code}"] for source, code in result.errors.items()),
         *([label("skipped"), f"{kind} {count}"] for kind, count in result.skipped.items()),
         [label("final_audit"), label(verdict)],
     ]
     if run.signed_by:
-        rows.append([label("signed"), f"{run.signed_by}, {run.signed_at}"])
+        rows.append([label("signed"), f"{run.signed_by}, {local_time(run.signed_at, lang)}"])
     sheets = {"result": ReportTable([label("result"), label("value")], rows)}
     if compared is not None:
         counts = compared.kinds

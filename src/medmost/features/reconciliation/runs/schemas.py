@@ -58,9 +58,11 @@ class ReportedRun(Run, kw_only=True):
     """A run with its report.
 
     `report` has the format of the release that stored it. It is None after the report has been purged.
+    `repaired` has the positions of its findings that were repaired, by the audit itself or later.
     """
 
     report: dict[str, Any] | None
+    repaired: list[int] = []
 
 
 @operation("runs.list", Right.STATE)

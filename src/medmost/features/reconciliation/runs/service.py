@@ -2,7 +2,7 @@
 
 import hashlib
 from datetime import UTC, datetime
-from typing import Any, cast, get_args
+from typing import Any, Final, cast, get_args
 
 import msgspec
 import orjson
@@ -10,6 +10,7 @@ import orjson
 from medmost.app import App
 from medmost.domain.errors import Fatal
 from medmost.features.common.service import append_journal_entry, kind_heading, resolve_kinds
+from medmost.features.reconciliation.audit.schemas import AuditFinding, RepairSummary
 from medmost.features.reconciliation.runs import store as runs
 from medmost.features.reconciliation.runs.schemas import (
     ListRuns,
@@ -27,6 +28,9 @@ from medmost.store.history import journal
 from medmost.store.transaction import Transaction, lock_exclusive
 from medmost.translation import gettext as _
 from medmost.translation import join
+
+MAX_REPAIRS: Final = 1000
+"""The number of later repairs that are searched for the findings of a report."""
 
 MAX_LISTED_RUNS = 500
 
@@ -53,7 +57,20 @@ async def show_run(app: App, request: ShowRun) -> ReportedRun:
     if run is None or run.what != what:
         raise not_found_error(request.id)
     report = await app.database.read(lambda tx: runs.report(tx, request.id))
-    return ReportedRun(**_response_fields(run, app.context.clock.now()), report=report)
+    repaired = await app.database.read(lambda tx: _repaired(tx, run, report or {}))
+    return ReportedRun(**_response_fields(run, app.context.clock.now()), report=report, repaired=repaired)
+
+
+def _repaired(tx: Transaction, run: runs.RunRow, report: dict[str, Any]) -> list[int]:
+    """Return the positions of the repaired findings. A stored report never changes, as it is signed."""
+    if run.what != "audit" or not report.get("findings"):
+        return []
+    ids = [finding.id for finding in msgspec.convert(report["findings"], list[AuditFinding])]
+    entries = journal.newest(tx, act="audit.repair.end", since=run.finished_at or 0.0, limit=MAX_REPAIRS)
+    repaired = {id_ for entry in entries for id_ in orjson.loads(entry).get("ids", ())}
+    if own := msgspec.convert(report.get("repaired"), RepairSummary | None):
+        repaired |= set(ids) - {finding.id for finding in (*own.left, *own.held, *own.pending)}
+    return [position for position, id_ in enumerate(ids) if id_ in repaired]
 
 
 def _effect_of_migration(tx: Transaction, app: App, request: StartRun) -> Effect:

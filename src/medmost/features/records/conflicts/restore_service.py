@@ -11,6 +11,8 @@ from medmost.domain.record import BOTH, Side
 from medmost.domain.states import Presence
 from medmost.domain.values.normalize import same_ignoring_case_and_spaces
 from medmost.features.common.service import deliver
+from medmost.features.records.conflicts.decision_effects import losses_of
+from medmost.features.records.conflicts.link_effects import consequences_of
 from medmost.features.records.conflicts.schemas import Resolved, RestoreValue
 from medmost.operations.effects import Damage, Effect
 from medmost.store.records import conflicts, pairs
@@ -112,6 +114,7 @@ def restore_effect(tx: Transaction, app: App, request: RestoreValue) -> Effect:
             for side in BOTH
             if is_pending or (row.pair.side(side).current or {}).get(conflict.field) != value
         ),
+        losses=losses_of(consequences_of(WorkingSet(tx, app.context), row, conflict.field, value)),
     )
 
 

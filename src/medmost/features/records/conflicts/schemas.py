@@ -58,10 +58,14 @@ class LastEdit(Struct):
     by: str = ""
 
 
+Consequence = Literal["suspends_link", "holds_policy"]
+
+
 class ConflictLine(Struct, kw_only=True):
     """A list entry for a conflict, including who resolved it and how, if it has been resolved.
 
     `edits` contains the last change in each system, if the conflict is open and the system reports it.
+    `consequences` lists what follows for the link and the policy if a system's value is kept.
 
     The following are set only if values were requested: `gosuslugi`, `emias`, `codes` (the labels of coded
     values), `alike` (the number of similar open conflicts) and `likely` (the system whose value is probably
@@ -82,6 +86,7 @@ class ConflictLine(Struct, kw_only=True):
     record: str | None
     presence: dict[str, str]
     edits: dict[str, LastEdit] = {}
+    consequences: dict[str, list[Consequence]] = {}
     gosuslugi: Any = UNSET
     emias: Any = UNSET
     codes: dict[str, str] | UnsetType = UNSET

@@ -28,6 +28,7 @@ from medmost.features.records.assignments.service import check_not_assigned_to_o
 from medmost.features.records.conflicts.decision_effects import deletion_by, effect_of_decision
 from medmost.features.records.conflicts.entered_values import doubt_about
 from medmost.features.records.conflicts.grouping import annotate_similar
+from medmost.features.records.conflicts.link_effects import consequences_of
 from medmost.features.records.conflicts.restore_service import DECIDED, restorable_sides
 from medmost.features.records.conflicts.schemas import (
     Conflict,
@@ -57,6 +58,7 @@ from medmost.sync.commit import finish
 from medmost.sync.matching.lost_deletes import may_be_own_delete
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
+from medmost.sync.pairs.working_set import WorkingSet
 from medmost.translation import Message
 from medmost.translation import gettext as _
 
@@ -118,8 +120,10 @@ async def list_conflict_page(app: App, request: ListConflictPage) -> ConflictPag
         )
         page = conflicts.page(tx, app.context.cipher, conflict_filter, request.after, size + 1)
         rows = pairs.by_ids(tx, app.context.cipher, [conflict.pair for conflict in page])
+        work = WorkingSet(tx, app.context)
         lines = [
-            conflict_line(app, conflict, rows.get(conflict.pair), request.values) for conflict in page[:size]
+            conflict_line(app, work, conflict, rows.get(conflict.pair), request.values)
+            for conflict in page[:size]
         ]
         if request.values:
             annotate_similar(tx, app, lines)
@@ -149,7 +153,7 @@ async def show_conflict(app: App, request: ShowConflict) -> Conflict:
         if conflict is None:
             raise Fatal("MM-CLI-NOCONFLICT", _(t"conflict {request.id} does not exist"))
         row = pairs.by_ids(tx, app.context.cipher, [conflict.pair]).get(conflict.pair)
-        line = conflict_line(app, conflict, row, request.values)
+        line = conflict_line(app, WorkingSet(tx, app.context), conflict, row, request.values)
         if request.values:
             disclose(View.RECORD, conflict.pair)
         successor = _superseding_conflict(tx, app, conflict)
@@ -171,7 +175,9 @@ async def show_conflict(app: App, request: ShowConflict) -> Conflict:
     return await app.database.read(read)
 
 
-def conflict_line(app: App, conflict: StoredConflict, row: PairRow | None, values: bool) -> ConflictLine:
+def conflict_line(
+    app: App, work: WorkingSet, conflict: StoredConflict, row: PairRow | None, values: bool
+) -> ConflictLine:
     """Build the list entry for a conflict on the pair `row`. If `values` is true, include both values."""
     if values:
         disclose(View.LIST, conflict.pair)
@@ -190,10 +196,20 @@ def conflict_line(app: App, conflict: StoredConflict, row: PairRow | None, value
         record=row.state if row else None,
         presence=presence_of(row) if row else {},
         edits=last_edits(conflict, row, values) if row else {},
+        consequences={
+            side.value: found
+            for side in BOTH
+            if row and conflict.state == "open"
+            if (found := consequences_of(work, row, conflict.field, _value_at(row, side, conflict.field)))
+        },
         gosuslugi=conflict.gosuslugi if values else UNSET,
         emias=conflict.emias if values else UNSET,
         codes=coded_value_labels(app, conflict.kind).get(conflict.field, {}) if values else UNSET,
     )
+
+
+def _value_at(row: PairRow, side: Side, field: str) -> Any:
+    return (row.pair.side(side).current or {}).get(field)
 
 
 def _baseline_value(row: PairRow | None, field: str) -> Any:
@@ -238,14 +254,15 @@ def decide(tx: Transaction, app: App, request: ResolveConflict, *, bulk: int | N
         )
     chosen = None
     if take:
-        chosen = (row.pair.side(take).current or {}).get(conflict.field)
+        chosen = _value_at(row, take, conflict.field)
     elif not leave and request.field != conflict.field:
         raise Fatal("MM-CONFLICT-FIELD", _(t"the conflicting field is {conflict.field}"))
     elif value is not None and conflict.field != "*":
         chosen = app.context.mappings[conflict.kind].typed(conflict.field, value)
     if leave and conflict.field == "*":
         raise Fatal("MM-CONFLICT-FIELD", _("this conflict can only be resolved with --take"))
-    request.confirm(_effect_on(app, conflict, row, request))
+    effect = _effect_on(app, WorkingSet(tx, app.context), conflict, row, request)
+    request.confirm(structs.replace(effect, losses=()) if bulk else effect)  # its proposal has warned
     snapshot = msgspec.msgpack.encode(
         decisions.take_snapshot(row.pair, conflict.field, entire_record=conflict.field == WHOLE_RECORD)
     )
@@ -281,24 +298,28 @@ def decision_effect(tx: Transaction, app: App, request: ResolveConflict) -> Effe
     conflict = conflicts.by_id(tx, app.context.cipher, request.id)
     if conflict is None or conflict.state != "open":
         raise _not_open_error(conflict, request.id)
-    return _effect_on(
-        app, conflict, pairs.by_ids(tx, app.context.cipher, [conflict.pair])[conflict.pair], request
-    )
+    row = pairs.by_ids(tx, app.context.cipher, [conflict.pair])[conflict.pair]
+    return _effect_on(app, WorkingSet(tx, app.context), conflict, row, request)
 
 
-def _effect_on(app: App, conflict: StoredConflict, row: PairRow, request: ResolveConflict) -> Effect:
+def _effect_on(
+    app: App, work: WorkingSet, conflict: StoredConflict, row: PairRow, request: ResolveConflict
+) -> Effect:
     deletion = deletion_by(request.take, conflict.kind, conflict.field, presence_of(row))
-    effect = effect_of_decision(conflict.id, _how(request), deletion)
-    if request.value is None or request.field != conflict.field or conflict.field == WHOLE_RECORD:
-        return effect
+    field = conflict.field
+    if request.value is None or request.field != field or field == WHOLE_RECORD:
+        take = request.take
+        follows = consequences_of(work, row, field, _value_at(row, Side(take), field)) if take else []
+        return effect_of_decision(conflict.id, _how(request), deletion, follows)
     mapping = app.context.mappings[conflict.kind]
-    current = [(row.pair.side(side).current or {}).get(conflict.field) for side in BOTH]
+    value = mapping.typed(field, request.value)
+    effect = effect_of_decision(conflict.id, _how(request), None, consequences_of(work, row, field, value))
     today = datetime.fromtimestamp(app.context.clock.now(), MOSCOW).date()
-    doubt = doubt_about(mapping, conflict.field, mapping.typed(conflict.field, request.value), current, today)
+    doubt = doubt_about(mapping, field, value, [_value_at(row, side, field) for side in BOTH], today)
     if doubt is None:
         return effect
     summary = _(t"Writes “{request.value}” to both systems.")
-    return Effect(effect.targets, losses=(Loss("unlikely value", doubt),), summary=summary)
+    return Effect(effect.targets, losses=(Loss("unlikely value", doubt), *effect.losses), summary=summary)
 
 
 def _how(request: ResolveConflict) -> str:

@@ -70,7 +70,10 @@ def conflict_context(row: dict[str, Any], lang: Lang) -> dict[str, Any]:
         row["segments"] = {side: compared(texts[side], texts[other]) for side, other in SIDES}
     effects = {
         side: effect_of_decision(
-            row["id"], side, deletion_by(side, row["kind"], row["field"], row["presence"])
+            row["id"],
+            side,
+            deletion_by(side, row["kind"], row["field"], row["presence"]),
+            row["consequences"].get(side, ()),
         )
         for side, __ in SIDES
     }

@@ -101,10 +101,21 @@ async def drop_failed_deliveries(app: App, request: DropFailedDeliveries) -> dic
 def retry(tx: Transaction, app: App, request: RetryFailedDeliveries) -> None:
     """Retry failed deliveries in the caller's transaction. All IDs are validated before any write."""
     work = UnitOfWork(tx, app.context, "dead.retry")
-    for row in _load_failed_deliveries(work, request.ids):
+    rows = _load_failed_deliveries(work, request.ids)
+    request.confirm(Effect(_targets(rows)))
+    for row in rows:
         row.reason = ""
         work.restart_delivery(row)
     finish(work, ids=request.ids, actor=request.actor)
+
+
+def retry_effect(tx: Transaction, app: App, request: RetryFailedDeliveries) -> Effect:
+    """Return the effect of a retry. A record that changes is sent again anyway, so it is no longer listed."""
+    return Effect(_targets(_load_failed_deliveries(WorkingSet(tx, app.context), request.ids)))
+
+
+def _targets(rows: list[deliveries.Delivery]) -> tuple[str, ...]:
+    return tuple(f"delivery {row.pair}.{row.side} since {row.first_at}" for row in rows)
 
 
 def drop(tx: Transaction, app: App, request: DropFailedDeliveries, *, may_retract: bool = True) -> None:
@@ -135,7 +146,7 @@ def damage_by_delivery(tx: Transaction, app: App, ids: list[str]) -> dict[str, t
 
 def _effect_of_dropping(work: WorkingSet, rows: list[deliveries.Delivery]) -> Effect:
     return Effect(
-        targets=tuple(f"delivery {row.pair}.{row.side} since {row.first_at}" for row in rows),
+        targets=_targets(rows),
         damage=total_damage(part for row in rows for part in _retractions(work, row)),
         losses=(UNSENT,),
     )

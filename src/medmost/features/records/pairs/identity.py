@@ -32,6 +32,8 @@ def describe_identity(work: WorkingSet, row: PairRow, records: Sequence[MappedOb
         if len({name_key(person.attributes[name]) for person in people if name in person.attributes}) > 1
     ]
     reason = review_reason(pair)
+    # An acceptance sends all fields of the records, and not only those that identify the patient.
+    values = [sorted(record.reading.fields.items()) for record in records if record.reading]
     return IdentityReview(
         pair=pair.id,
         people=people,
@@ -39,7 +41,9 @@ def describe_identity(work: WorkingSet, row: PairRow, records: Sequence[MappedOb
         entered_at=pair.ownership.filing.latest / 1000 if pair.ownership.filing else None,
         can_accept=releases.can_accept(pair),
         can_merge=not quarantined and bool(similar_holders(work, row)),
-        seen=work.context.cipher.blind("identity review", repr((reason and reason.value, people))).hex(),
+        seen=work.context.cipher.blind(
+            "identity review", repr((reason and reason.value, people, values))
+        ).hex(),
     )
 
 

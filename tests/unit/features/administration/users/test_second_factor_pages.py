@@ -48,7 +48,7 @@ class Authenticator:
 async def fetch_page(client: Client, path: str, **form: str) -> str:
     """Return the page at `path`, or the response to submitting `form` if there is one."""
     request = (
-        client.session.post(path, data={"_csrf": client.csrf_token, **form})
+        client.session.post(path, data={"_csrf": client.csrf_token, "seen": "?", **form})
         if form
         else client.session.get(path)
     )

@@ -34,7 +34,7 @@ async def test_change_applies_to_an_open_session(tmp_path: Path, through: str) -
             if through == "api":
                 _, body = await admin.request("PUT", "/api/v1/users/viewer", change)
             else:
-                form = {"act": "role", "name": "viewer", "_csrf": admin.csrf_token, **change}
+                form = {"act": "role", "name": "viewer", "seen": "?", "_csrf": admin.csrf_token, **change}
                 _, body = await admin.request("POST", "/users", data=form)
             assert ("MM-USER-ORGANIZATION" in str(body)) == (entered == "ГП 2")
             assert (await auth.authenticate(token)).organization == expected

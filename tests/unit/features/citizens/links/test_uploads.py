@@ -43,9 +43,9 @@ class Officer:
         return await self.post("/links/upload", form)
 
     async def decide(self, page: str, act: str = "import") -> str:
-        return await self.post(
-            "/links/upload/decide", {"id": re.findall(r'name="id" value="(\w+)"', page)[0], "act": act}
-        )
+        id_ = re.findall(r'name="id" value="(\w+)"', page)[0]
+        seen = " ".join(re.findall(r'name="seen" value="([^"]+)"', page))
+        return await self.post("/links/upload/decide", {"id": id_, "act": act, "seen": seen})
 
     async def links(self) -> list[tuple[str, str]]:
         return [(link["oid"], link["state"]) for link in (await self.env.operate("link.list"))[1]]

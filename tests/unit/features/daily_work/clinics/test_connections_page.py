@@ -44,7 +44,9 @@ async def test_list_keeps_its_filter_and_position_after_a_change(env: ConsoleEnv
         assert len(await disconnected(env)) == 700
         assert (await fetch(client, "&connection=connected")).xpath("//@data-clinic") == []
         form = (await fetch(client, "&connection=disconnected&after=650")).get_element_by_id("connection")
-        _, html = await submit(client, [("id", CLINICS[699]), ("act", "connect")], form.action)
+        _, html = await submit(
+            client, [*form.form_values(), ("id", CLINICS[699]), ("act", "connect")], form.action
+        )
         assert re.findall(r'data-clinic="(.*?)"', html) == CLINICS[650:]
         assert (await fetch(client, "&connection=proposed")).xpath("//@data-clinic") == [CLINICS[699]]
 

@@ -20,7 +20,13 @@ pytestmark = [
 
 
 async def add_contact(client: Client, events=DEFAULT_EVENTS, **fields: str) -> tuple[int, str]:
-    form = {"name": "Анна", "least": "warning", "after": "0", "_csrf": client.csrf_token} | fields
+    form = {
+        "name": "Анна",
+        "least": "warning",
+        "after": "0",
+        "seen": "?",
+        "_csrf": client.csrf_token,
+    } | fields
     form = [*form.items(), *(("events", event) for event in events)]
     async with client.session.post("/notices/contacts", data=form) as response:
         return response.status, await response.text()

@@ -49,7 +49,7 @@ async def harness(tmp_path: Path) -> AsyncIterator[ConsoleEnv]:
 
 async def sends(client: Client, path: str, **form: Any) -> tuple[int, str]:
     """Submit the limits form and return the response status and text."""
-    data = {"_csrf": client.csrf_token, **form}
+    data = {"_csrf": client.csrf_token, "seen": "?", **form}
     async with client.session.post(f"/limits/{path}", data=data, allow_redirects=False) as response:
         return response.status, await response.text()
 

@@ -1,5 +1,7 @@
 """Each clinic has one task for the changed notes that citizens cannot see, and an operator dismisses it."""
 
+import re
+
 import pytest
 
 from medmost.features.daily_work.tasks.schemas import ListTasks
@@ -38,8 +40,10 @@ async def test_operator_dismisses_the_task_of_one_clinic(tmp_path) -> None:
         assert CLINICS[0] in tasks[2].title["en"]
         async with env.browser("operator") as client:
             async with client.session.get(f"/tasks/{tasks[2].id}") as response:
-                assert "Убрать все: 2" in await response.text()
-            form = {"_csrf": client.csrf_token, "all": "2"}
+                page = await response.text()
+            assert "Убрать все: 2" in page
+            seen = " ".join(re.findall(r'name="seen" value="([^"]+)"', page))
+            form = {"_csrf": client.csrf_token, "all": "2", "seen": seen}
             async with client.session.post(f"/pairs/accept?task={tasks[2].id}", data=form) as response:
                 assert response.status == 200
         assert [task.id for task in await list_tasks(env.app, ListTasks())] == [tasks[1].id]

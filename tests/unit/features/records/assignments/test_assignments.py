@@ -74,7 +74,7 @@ async def test_next_conflict_respects_filters_and_assignments(env: ConsoleEnv) -
     async with env.browser("operator") as anna:
 
         async def resolve(id_: int, filters: str = "?field=last_name") -> str:
-            form = decision | {"_csrf": anna.csrf_token}
+            form = decision | {"seen": "?", "_csrf": anna.csrf_token}
             async with anna.session.post(f"/conflicts/{id_}{filters}", data=form) as response:
                 assert response.status == 200
                 return response.url.path_qs
@@ -94,6 +94,6 @@ async def test_next_conflict_can_be_assigned_to_current_user(env: ConsoleEnv) ->
         pair = (await env.operate("conflicts.show", id=id_))[1]["pair"]
         await env.operate("assignments.take", pair=pair, actor="operator")
     async with env.browser("operator") as anna:
-        form = {"answer": "emias", "then": "next", "_csrf": anna.csrf_token}
+        form = {"answer": "emias", "then": "next", "seen": "?", "_csrf": anna.csrf_token}
         async with anna.session.post(f"/conflicts/{ids[0]}", data=form) as response:
             assert response.url.path == f"/conflicts/{ids[1]}"

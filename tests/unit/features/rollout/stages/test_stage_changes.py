@@ -1,5 +1,6 @@
 """Tests for canceling a trial, changing several kinds at once and the texts of the criteria."""
 
+import re
 from collections.abc import AsyncIterator
 from contextlib import suppress
 from pathlib import Path
@@ -207,7 +208,11 @@ async def test_several_kinds_change_together_or_not_at_all(tmp_path: Path) -> No
 
         async def submit(path: str, *form: tuple[str, str]) -> str:
             headers = {"X-CSRF-Token": senior.csrf_token, "Accept": "text/html"}
-            async with senior.session.post(path, data=form or None, headers=headers) as response:
+            seen = re.findall(
+                r'name="seen" value="([^"]+)"', (await senior.request("GET", "/stages"))[1].decode()
+            )
+            data = [*form, ("seen", " ".join(seen))]
+            async with senior.session.post(path, data=data, headers=headers) as response:
                 return await response.text()
 
         await senior.request("PUT", "/api/v1/stages/all", {"stage": "observe"})

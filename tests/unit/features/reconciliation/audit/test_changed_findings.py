@@ -1,0 +1,93 @@
+"""A repair writes only the values that were current when its page was loaded, and its report says so."""
+
+from collections.abc import AsyncIterator
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from medmost.features.reconciliation.audit import findings_service
+from support.console.actions import Click, Form, find_form, open_page
+from support.console.server import Client, ConsoleEnv, console_env, policy
+from support.memory.silent_edits import edit_without_version
+
+pytestmark = pytest.mark.slow
+
+
+@pytest.fixture
+async def env(tmp_path: Path) -> AsyncIterator[ConsoleEnv]:
+    """Yield a console with two findings, whose repair writes the portal's phone numbers to EMIAS."""
+    async with console_env(tmp_path) as server:
+        for number in range(2):
+            server.backend.emias.put("policy", policy(number))
+        await server.backend.synchronize()
+        for index in range(2):
+            set_phone(server, index, "1111111")
+        await server.operate("audit", kind="policy")
+        yield server
+
+
+def set_phone(env: ConsoleEnv, index: int, digits: str) -> None:
+    ref = env.backend.gosuslugi.refs("policy")[index]
+    edit_without_version(env.backend, "policy", ref, "gosuslugi", Телефон=f"+7(916){digits}")
+
+
+def phones(env: ConsoleEnv) -> list[str]:
+    emias = env.backend.emias
+    return sorted((emias.doc("policy", ref).get("phone") or "")[-7:] for ref in emias.refs("policy"))
+
+
+async def repair_form(env: ConsoleEnv, client: Client, path: str = "") -> Form:
+    path = path or f"/tasks/{(await env.operate('tasks.list'))[1][0]['id']}"
+    return find_form(await open_page(client, path), Click(path, "^Repair"), "/findings/repair")
+
+
+async def test_repair_of_changed_values_is_refused(env: ConsoleEnv) -> None:
+    async with env.browser("senior") as client:
+        form = await repair_form(env, client, "/runs/audit/1/findings/0")
+        for index in range(2):
+            set_phone(env, index, "2222222")
+        page, _ = await form.submit(client)
+    assert "MM-ACTION-STALE" in page.text_content()
+    assert not page.xpath("//button[.='Confirm']"), "the refusal displays no values"
+    assert phones(env) == ["", ""]
+
+
+async def test_values_that_changed_before_the_page_was_loaded_are_written(env: ConsoleEnv) -> None:
+    for index in range(2):
+        set_phone(env, index, "2222222")
+    async with env.browser("senior") as client:
+        await (await repair_form(env, client, "/runs/audit/1/findings/0")).submit(client)
+    assert phones(env) == ["", "2222222"]
+
+
+async def test_unchanged_finding_is_repaired_and_the_report_says_so(env: ConsoleEnv) -> None:
+    async with env.browser("senior") as client:
+        form = await repair_form(env, client)
+        set_phone(env, 0, "2222222")
+        page = await open_page(client, (await form.submit(client))[1])
+        assert "were not sent: 1." in page.text_content()
+        assert phones(env) == ["", "1111111"]
+        assert len((await open_page(client, "/runs/audit/1")).xpath("//*[@data-repaired]")) == 1
+        _, report = await client.request("POST", "/runs/audit/1/report", data={"format": "html"})
+    assert (report.count(b"Repaired; "), b"(Moscow time)" in report) == (1, True)
+
+
+async def test_value_that_changes_during_the_repair_is_not_written(
+    env: ConsoleEnv, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    repair = findings_service.repair
+
+    async def change_and_repair(*arguments: Any) -> Any:
+        set_phone(env, 0, "2222222")
+        return await repair(*arguments)
+
+    monkeypatch.setattr(findings_service, "repair", change_and_repair)
+    async with env.browser("senior") as client:
+        await (await repair_form(env, client)).submit(client)
+    assert phones(env) == ["", "1111111"]
+
+
+async def test_report_marks_the_findings_that_its_own_audit_repaired(env: ConsoleEnv) -> None:
+    await env.operate("audit", kind="policy", repair=True)
+    assert (await env.operate("runs.show", what="audit", id=2))[1]["repaired"] == [0, 1]

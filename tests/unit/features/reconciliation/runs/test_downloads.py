@@ -4,11 +4,13 @@ import io
 import re
 import zipfile
 from collections.abc import Iterator
+from datetime import datetime
 from html import unescape
 from pathlib import Path
 
 import pytest
 
+from medmost.domain.values.moscow_time import MOSCOW
 from medmost.features.reconciliation.audit.report_text import LABELS
 from support.console.populated import populate_all_pages
 from support.console.routes import address_of, user_routes
@@ -101,4 +103,5 @@ async def test_signed_audit_names_its_approver(tmp_path: Path) -> None:
             form = {"format": format_, "_csrf": client.csrf_token}
             content = await download(client, f"/runs/audit/{audit['run']}/report", form)
             assert "Иванова" in content
-            assert run["signed_at"] in content
+            signed_at = datetime.fromisoformat(run["signed_at"]).astimezone(MOSCOW)
+            assert f"{signed_at:%d.%m.%Y %H:%M} (МСК)" in content

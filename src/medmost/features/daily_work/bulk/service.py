@@ -230,7 +230,7 @@ def approval_effect(tx: Transaction, app: App, request: ApproveBulk) -> Effect:
     damage = [Damage(*part) for parts in removals.values() for part in parts]
     losses: tuple[Loss, ...] = (failed_deliveries.UNSENT,) if bulk.act == "dead.drop" else ()
     if bulk.act == "conflicts.resolve" and not bulk.how.get("leave"):
-        losses = _link_warnings(bulk.sums)
+        losses = _link_warnings(tx, app, bulk.items, bulk.sums, bulk.how.get("take"))
     if bulk.act == RELEASE_ACTION and "only" not in bulk.how:
         text = _("Also sends the other changes that the safety stop held at the time of the proposal.")
         losses = (Loss("stop", text),)
@@ -238,11 +238,23 @@ def approval_effect(tx: Transaction, app: App, request: ApproveBulk) -> Effect:
     return Effect((f"proposal {bulk.id}",), total_damage(damage + _overwrites(bulk)), losses, skipped=skipped)
 
 
-def _link_warnings(fields: Iterable[str]) -> tuple[Loss, ...]:
-    """Return a warning if one of these fields, each given as `kind.field`, identifies a patient."""
-    text = _("A link is suspended if its policy may then describe another person.")
-    is_identifying = not {f"{POLICY}.{name}" for name in ATTRIBUTES}.isdisjoint(fields)
-    return (Loss("links", text),) if is_identifying else ()
+def _link_warnings(
+    tx: Transaction, app: App, ids: list[int], fields: Iterable[str], take: str | None
+) -> tuple[Loss, ...]:
+    """Return a warning if a decision on these conflicts can suspend a link. `fields` are `kind.field`.
+
+    A large group is not examined, because that takes several queries for each conflict.
+    """
+    if {f"{POLICY}.{name}" for name in ATTRIBUTES}.isdisjoint(fields):
+        return ()
+    if take and len(ids) <= MAX_WITHOUT_APPROVAL:
+        stored = conflicts.by_ids(tx, app.context.cipher, ids)
+        work = WorkingSet(tx, app.context)
+        work.load(item.pair for item in stored)
+        lines = (conflict_line(app, work, item, work.rows.get(item.pair), False) for item in stored)
+        if not any(take in line.consequences for line in lines):
+            return ()
+    return (Loss("links", _("A link is suspended if its policy may then describe another person.")),)
 
 
 def _overwrites(bulk: StoredBulk) -> list[Damage]:
@@ -338,7 +350,7 @@ def _similar_group(
     if len(ids) > MAX_WITHOUT_APPROVAL:  # the approver reviews the list
         return conflict, ids, Effect((f"like conflict {conflict.id}: propose {take}",), summary=summary)
     damage = Damage("overwrite", Side(take).other.value, conflict.kind, len(ids))
-    losses = _link_warnings([f"{conflict.kind}.{conflict.field}"])
+    losses = _link_warnings(tx, app, ids, [f"{conflict.kind}.{conflict.field}"], take)
     return conflict, ids, Effect(tuple(f"conflict {id_}: {take}" for id_ in ids), (damage,), losses, summary)
 
 

@@ -11,6 +11,7 @@ from medmost.features.records.conflicts import service as conflicts
 from medmost.features.records.conflicts import views as conflict_views
 from medmost.operations.discovery import modules_of
 from medmost.operations.effects import Effect
+from medmost.store.controls.held_changes import Listing
 from support.console import action_cases
 from support.console.action_cases import records, tasks
 from support.console.actions import (
@@ -76,6 +77,14 @@ async def test_finds_a_release_of_unlisted_deletions(tmp_path: Path, monkeypatch
     monkeypatch.setattr(safety_stops, "_has_unlisted", lambda *_: False)
     with pytest.raises(AssertionError, match="changed what it did not show"):
         await check_outdated_form(records.APPROVE_RELEASE, tmp_path)
+
+
+@pytest.mark.slow
+async def test_finds_a_release_of_a_changed_value(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(Listing, "changed", lambda _: ("FALSE", []))
+    (case,) = (case for case in records.CASES if case.name == "complete")
+    with pytest.raises(AssertionError, match="wrote a value that it did not show"):
+        await check_changed_value(case, tmp_path)
 
 
 @pytest.mark.slow

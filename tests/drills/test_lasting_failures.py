@@ -258,7 +258,9 @@ def test_lasting_failure_is_reported_once_and_ends_by_itself(tmp_path, monkeypat
         site.serve(scenario)
 
 
-@pytest.mark.parametrize(("start", "service"), [(documents, "remd"), (visit_statuses, "fer")])
+@pytest.mark.parametrize(
+    ("start", "service"), [(documents, "remd"), (signatures, "remd"), (visit_statuses, "fer")]
+)
 def test_pages_show_failing_calls_before_their_incident_opens(tmp_path, start, service):
     async def shown():
         overview = (await site.signs()).overview
@@ -270,9 +272,9 @@ def test_pages_show_failing_calls_before_their_incident_opens(tmp_path, start, s
         finish = await start(site, "down")
         site.poll()
         await asyncio.sleep(5 * MINUTE)
-        assert await shown() == ("Calls are failing", False, service == "remd")
+        assert await shown() == ("Calls are failing", False, start is documents)
         assert (site.notifications, (await site.signs()).status.stalled_routes) == ([], [])
-        site.fail(service, None)
+        site.fail("signer" if start is signatures else service, None)
         await finish()
         await asyncio.sleep(MINUTE)
         assert (await shown())[::2] == ("No incidents", False)

@@ -9,12 +9,14 @@ from medmost.domain.rollout import double_entry
 from medmost.domain.rollout.double_entry import MIN_SIMILARITY, RECORD
 from medmost.store.controls import comparisons
 from medmost.store.controls.comparisons import VOID, EntryComparison
-from medmost.store.history import journal
+from medmost.store.history import journal, monthly_counts
+from medmost.store.history.monthly_counts import Figure, Key
 from medmost.store.records.pairs import PairRow
 from medmost.store.records.reads import cursors
 from medmost.store.transaction import Transaction
 from medmost.sync.double_entry.compare import is_exempt
 from medmost.sync.double_entry.expected_write import ComparedEntry, close, compare_entry, compare_values
+from medmost.sync.pairs.confirmed_writes import has_counted_bookings
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.planning import plan_pair
 from medmost.sync.pairs.working_set import WorkingSet
@@ -72,6 +74,10 @@ def _close_overdue(
         ):
             comparison = replace(comparison, answered=True)
             result = matched
+            if comparison.source is Side.GOSUSLUGI and has_counted_bookings(
+                context.declared_kind(comparison.kind)
+            ):
+                monthly_counts.add(tx, context.clock.now(), {Key(Figure.BOOKINGS): 1}, context.writer)
     if result is not None:
         return close(tx, context, comparison, result)
     return comparisons.save(tx, replace(comparison, verdict=VOID, closed_at=context.clock.now()), comparison)

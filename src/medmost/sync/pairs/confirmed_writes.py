@@ -78,9 +78,14 @@ class ConfirmedWrites:
         return counts
 
 
-def _booking_figure(kind: Kind, write: _Write) -> Figure | None:
+def has_counted_bookings(kind: Kind) -> bool:
+    """Return whether the engine counts a kind's bookings and cancellations."""
     # A call from КУ ФЭР can still be rolled back after its write, so `store.channels.bookings` counts it.
-    if not kind.is_appointment or kind.channel == RouteName.FER:
+    return kind.is_appointment and kind.channel != RouteName.FER
+
+
+def _booking_figure(kind: Kind, write: _Write) -> Figure | None:
+    if not has_counted_bookings(kind):
         return None
     if write.sent.op == "create":
         return None if write.cancels else Figure.BOOKINGS

@@ -139,12 +139,12 @@ class NotificationRules(msgspec.Struct, frozen=True, kw_only=True):
         return state, notifications
 
     def open_notifications(self, state: NotifierState, now: datetime) -> list[Notification]:
-        """Return the notifications of the incidents that have been announced and have not recovered."""
+        """Return the notifications of the incidents that have been announced, and whose end has not."""
         groups = {key: key.partition("|")[0] for key in state.incidents}
         return [
             self._build_notification(_text_key(groups[key], incident.event), groups[key], incident.event, now)
             for key, incident in state.incidents.items()
-            if incident.announced and incident.recovered_at is None
+            if incident.announced
         ]
 
     def _handle_start(

@@ -34,8 +34,8 @@ from medmost.web.rendering import render_screen
 
 TEXT_FIELDS: Final = ("name", "after", "least", *CONTACT_METHODS)
 MULTILINE_FIELDS: Final = ("urls", "duty")
-DEFAULT_EVENTS: Final = [event for event in EVENTS if event not in ONLY_IF_NAMED]
 """Contact form fields that contain one entry per line."""
+DEFAULT_EVENTS: Final = [event for event in EVENTS if event not in ONLY_IF_NAMED]
 TEST_TIMEOUT_SECONDS: Final = 8.0
 
 CHANNEL_LABELS: Final = Choices(
@@ -138,8 +138,9 @@ async def contact(request: WebRequest, ports: Ports) -> Response[str] | Redirect
     is_edit = form.get("act") == "edit"
     remove_urls = "remove_urls" in form
     keep_urls = is_edit and not (entered["urls"] or remove_urls)
-    events = None if entered["events"] == DEFAULT_EVENTS else entered["events"]  # they follow a new release
-    operation = SaveContact(**entered | {"events": events}, is_new=not is_edit, keep_urls=keep_urls)
+    # The default events are not stored, so that they follow a new release.
+    fields = {name: value for name, value in entered.items() if (name, value) != ("events", DEFAULT_EVENTS)}
+    operation = SaveContact(**fields, is_new=not is_edit, keep_urls=keep_urls)
     return await _submit(
         request, ports, operation, entered | {"is_edit": is_edit, "remove_urls": remove_urls}
     )

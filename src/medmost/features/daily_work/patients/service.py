@@ -65,7 +65,11 @@ async def find_patients(app: App, request: FindPatients) -> list[int]:
 
 
 async def show_patient(app: App, request: ShowPatient) -> Patient:
-    """Return the patient of a pair. The pages list that record first, then wrong and invisible ones."""
+    """Return the patient of a pair. A page lists that record first, then wrong and invisible ones.
+
+    The first page also has the problems of the later ones. These repeat them, so that a page skips no record
+    if an operator has solved a problem meanwhile.
+    """
     context = app.context
     sync_status = await status(app.engine)
     kinds = personal_kinds(context)
@@ -75,15 +79,12 @@ async def show_patient(app: App, request: ShowPatient) -> Patient:
         work = WorkingSet(tx, context)
         number = _number_of(tx, request.pair)
         stored = store.versions(tx, work.group(number))
-        ids = store.problems_first(tx, [id_ for id_, (kind, __) in stored.items() if kind in kinds])
+        ids = sorted((id_ for id_, (kind, __) in stored.items() if kind in kinds), reverse=True)
         first = [request.pair] if request.pair in ids and not request.after else []
-        if (
-            request.after in ids
-        ):  # otherwise, that record has been closed meanwhile, and the list starts again
-            ids = ids[ids.index(request.after) + 1 :]
-        ids = [id_ for id_ in ids if id_ != request.pair]
+        problems = [] if request.after else store.problems(tx, ids)[:PAGE_SIZE]
+        ids = [id_ for id_ in ids if id_ != request.pair and (not request.after or id_ < request.after)]
         policy_ids = sorted(id_ for id_ in stored if stored[id_][0] == POLICY)
-        page = first + ids[:PAGE_SIZE]
+        page = list(dict.fromkeys(first + problems + ids[:PAGE_SIZE]))
         rows = pairs.by_ids(tx, context.cipher, policy_ids + page)
         policies = [rows[id_] for id_ in policy_ids if id_ in rows]
         history = links.all_for_patients(tx, context.cipher, work.group(number))

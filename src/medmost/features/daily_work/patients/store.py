@@ -27,19 +27,16 @@ def versions(tx: Transaction, numbers: Iterable[bytes]) -> dict[int, tuple[str, 
     return {id_: (kind, version) for id_, kind, version, state in rows if state != "closed"}
 
 
-def problems_first(tx: Transaction, ids: Sequence[int]) -> list[int]:
-    """Sort pairs: wrong copies, other records with a task, those that are not in sync, then the newest."""
+def problems(tx: Transaction, ids: Sequence[int]) -> list[int]:
+    """Return the pairs with a wrong copy, then others that are held or have a finding, then queued ones."""
     held = causes.of_pairs(tx, ids)
     findings = audit_findings.of_pairs(tx, ids)
-    states = dict(query_in(tx, "SELECT id, state FROM pair WHERE id IN (?…)", (), ids))
-
-    def urgency(id_: int) -> tuple[bool, bool, bool, int]:
-        exposed = [item.exposed for item in findings.get(id_, ())] + (
-            [held[id_].exposed] if id_ in held else []
-        )
-        return any(exposed), bool(exposed), states.get(id_) != PairState.IN_SYNC, id_
-
-    return sorted(ids, key=urgency, reverse=True)
+    states = query_in(tx, "SELECT id, state FROM pair WHERE id IN (?…)", (), ids)
+    queued = {id_ for id_, state in states if state == PairState.BEHIND}
+    wrong = {id_ for id_, cause in held.items() if cause.exposed}
+    wrong |= {id_ for id_, items in findings.items() if items[0].exposed}
+    groups = (wrong, {*held, *findings}, queued)
+    return list(dict.fromkeys(id_ for group in groups for id_ in sorted(group, reverse=True)))
 
 
 class Sample(NamedTuple):

@@ -10,7 +10,7 @@ from medmost.domain.kinds import Kind
 from medmost.domain.record import BOTH, Side
 from medmost.domain.results.marks import RESULT
 from medmost.domain.rollout.stages import Stage
-from medmost.domain.routes import RouteName, Streak
+from medmost.domain.routes import CALLED_ROUTES, SERVICES, RouteName, Streak
 from medmost.domain.states import PairState
 from medmost.domain.wait_reasons import TEMPLATE_ERROR
 from medmost.features.daily_work.safety_stops.schemas import SafetyStop
@@ -249,12 +249,14 @@ def _channel_activity(
     failing = streaks.failing_since(tx)
     for service in context.federal_services:
         last_ok = channel_successes.last(tx, service)
+        # No call follows a citizen's failed request, so only its incident can say that a route still fails.
+        failures = [failing[name] for name in SERVICES[service] if name in failing and name in CALLED_ROUTES]
         queues = [
             kind.behind for name, kind in kinds.items() if context.declared_kind(name).channel == service
         ]
         activity[service] = ChannelActivity(
             last_ok=None if last_ok is None else _iso(last_ok),
-            failing_since=_iso(failing[service]) if service in failing else None,
+            failing_since=_iso(min(failures)) if failures else None,
             queued=sum(queues) if queues else None,
         )
     return activity

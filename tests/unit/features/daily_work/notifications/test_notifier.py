@@ -504,6 +504,26 @@ async def test_contact_added_during_an_outage_is_told_of_it_and_of_its_end_once(
     ]
 
 
+async def test_contact_added_during_a_lull_is_told_of_the_outage() -> None:
+    harness = NotifierHarness()
+    await harness.emit("unreachable")
+    await harness.advance(20)
+    await harness.emit("reachable")
+    await harness.set_preferences(people={1000: Recipient(name="Новый", urls=("duty://new",))})
+    await harness.advance(20)
+    await harness.emit("unreachable")
+    await harness.advance(60)
+    assert [title for url, title, _ in harness.sent if url == "duty://new"] == ["medmost: ЕМИАС: нет связи"]
+
+
+async def test_new_contact_with_a_queued_escalation_gets_it_once() -> None:
+    harness = NotifierHarness()
+    await harness.set_preferences(people={1000: Recipient(name="Старший", urls=("duty://new",), after=1)})
+    await harness.emit("disk", code="MM-DISK-LOW")
+    await harness.advance(120)
+    assert [url for url, *_ in harness.sent] == ["duty://one", "duty://new"]
+
+
 async def test_hanging_addresses_do_not_delay_the_result_of_a_test() -> None:
     class Hanging(NotifierHarness):
         async def send(self, url: str, title: str, body: str) -> bool:

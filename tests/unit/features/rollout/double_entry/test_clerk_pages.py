@@ -71,26 +71,30 @@ async def test_booking_move_and_cancellation_are_listed_until_entered(desk: Fron
     assert len(await desk.comparisons("equal")) == 3
 
 
-async def test_monthly_report_counts_the_requests_that_staff_have_entered(desk: FrontDesk) -> None:
-    async def counted() -> tuple[int, int]:
-        month = month_of(desk.env.context.clock.now())
-        totals = await desk.env.database.read(lambda tx: monthly_counts.totals(tx, month))
-        return totals.get(Key(Figure.BOOKINGS), 0), totals.get(Key(Figure.CANCELLATIONS), 0)
+async def counted(desk: FrontDesk) -> tuple[int, int]:
+    month = month_of(desk.env.context.clock.now())
+    totals = await desk.env.database.read(lambda tx: monthly_counts.totals(tx, month))
+    return totals.get(Key(Figure.BOOKINGS), 0), totals.get(Key(Figure.CANCELLATIONS), 0)
 
+
+async def test_monthly_report_counts_the_requests_that_staff_have_entered(desk: FrontDesk) -> None:
     await desk.book(EMIAS, 12)  # the front desk's own booking
     await desk.book(PORTAL, 12)
     booking = await desk.book(PORTAL)
-    assert await counted() == (0, 0)
+    assert await counted(desk) == (0, 0)
     visit = await desk.book(EMIAS)
     for side, ref in ((PORTAL, booking), (EMIAS, visit)):
         await desk.edit(side, ref, **slot(11))
-    assert await counted() == (1, 0)
+    assert await counted(desk) == (1, 0)
     for side, ref in ((PORTAL, booking), (EMIAS, visit)):
         await desk.edit(side, ref, status="cancelled")
-    assert await counted() == (1, 1)
+    assert await counted(desk) == (1, 1)
 
 
-async def test_booking_that_was_entered_at_a_wrong_time_must_be_moved(desk: FrontDesk) -> None:
+@pytest.mark.parametrize("is_rebooked", [False, True])
+async def test_booking_that_was_entered_at_a_wrong_time_must_be_moved(
+    desk: FrontDesk, is_rebooked: bool
+) -> None:
     await desk.book(PORTAL)
     visit = await desk.book(EMIAS, 11)
     await desk.expire_grace_period()
@@ -98,8 +102,13 @@ async def test_booking_that_was_entered_at_a_wrong_time_must_be_moved(desk: Fron
     await desk.server.operate("entries.judge", ids=[comparison.id], verdict="emias")
     (row,) = await pending(desk)
     assert (row["action"], row["moved_from"][-1]) == ("move", slot(11)["starts_at"])
-    await desk.edit(EMIAS, visit, **slot(10))
-    assert await actions(desk) == []
+    if is_rebooked:
+        await desk.edit(EMIAS, visit, status="cancelled")
+        assert await actions(desk) == ["book"]
+        await desk.book(EMIAS)
+    else:
+        await desk.edit(EMIAS, visit, **slot(10))
+    assert (await actions(desk), await counted(desk)) == ([], (1, 0))
 
 
 async def test_cancellation_precedes_a_booking_of_the_same_time(desk: FrontDesk) -> None:

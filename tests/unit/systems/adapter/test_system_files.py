@@ -3,6 +3,7 @@
 from pathlib import Path
 
 import pytest
+from msgspec.structs import replace
 
 from medmost.domain.errors import Fatal
 from medmost.systems.adapter.definition.capabilities import limits_of
@@ -111,5 +112,11 @@ def test_system_limitations_are_reported_with_consequences() -> None:
         "The system does not support the data types request, so "
         "they are neither read nor transferred in either direction." in messages
     )
-    assert any("is overwritten" in text for text in messages)
+    assert not any("is overwritten" in text for text in messages), "its updates and deletions use If-Match"
+    fhir = shipped("fhir-r4")
+    for blind in (
+        replace(fhir, change=replace(fhir.change, guard="read")),
+        replace(fhir, delete=replace(fhir.delete, headers={})),
+    ):
+        assert any("is overwritten" in text for _, text in limits_of(blind))
     assert [*limits_of(shipped("emias")), *limits_of(shipped("gosuslugi"))] == []

@@ -34,7 +34,7 @@ def test_policy_status_is_read_as_a_code_or_a_word(status: str, valid: bool | No
 
 def test_installation_replaces_a_table(tmp_path: Path) -> None:
     table = tmp_path / "ferzl-policy-status.csv"
-    table.write_text("status;valid\nХХХ;Yes\n", encoding="cp1251")
+    table.write_text("status;valid\nХХХ;Yes\nдействующий;Yes\nаннулирован;No\n", encoding="cp1251")
     assert load_statuses(tmp_path).is_valid_policy("ххх") is True
     table.write_text("status,valid\nХХХ,maybe\n", encoding="utf-8")
     with pytest.raises(Fatal) as error:

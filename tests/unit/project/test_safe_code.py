@@ -36,8 +36,8 @@ SECRET_MODULES = (
 
 
 OPENS_A_CONNECTION = re.compile(
-    r"(^|\.)(ClientSession|AIOKafka\w+|create_conn|create_connection|open_connection|urlopen|SMTP|"
-    r"HTTPS?Connection|Apprise)$|^(aio_pika|psycopg)\.connect|^requests\.Session"
+    r"(^|\.)(ClientSession|open_session|AIOKafka\w+|create_conn|create_connection|open_connection|urlopen|"
+    r"SMTP|HTTPS?Connection|Apprise)$|^(aio_pika|psycopg)\.connect|^requests\.Session"
 )
 CONNECTING_MODULES = {
     "aiohttp_transport.py": "systems",
@@ -46,6 +46,7 @@ CONNECTING_MODULES = {
     "postgresql_connection.py": "state.url",
     "vault.py": "state.key",
     "rfc3161.py": "journal.stamps",
+    "requests_session.py": "state.key and journal.stamps",
     "kafka.py": "queue.url",
     "kafka_topics.py": "queue.url",
     "rabbitmq.py": "queue.url",

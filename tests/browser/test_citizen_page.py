@@ -172,6 +172,85 @@ async def link_policy(env: Environment, position: int) -> tuple[Page, Body]:
     return page, citizen
 
 
+@pytest.mark.parametrize("steps", [1, 2])
+async def test_back_from_another_site_ends_the_session(env: Environment, steps: int) -> None:
+    page, _citizen = await link_policy(env, 2 + steps)
+    policies = page.get_by_role("heading", name="Мои полисы")
+    await follow_link(page, "/link/copy")
+    async with page.expect_download():
+        await page.locator('a[href="/link/export"]').click()
+    await page.go_back()
+    await expect(policies).to_be_visible()
+    await page.reload()
+    await expect(policies).to_be_visible()
+    await page.go_forward()
+    await expect(page.get_by_role("link", name="К моим полисам")).to_be_visible()
+
+    await page.goto(env.systems.urls["gosuslugi"] + "/cabinet")
+    async with page.expect_request("**/link/gosuslugi"):
+        await page.evaluate("steps => history.go(-steps)", steps)
+    await expect(page.get_by_role("link", name="Войти через Госуслуги")).to_be_visible()
+    assert (await page.request.get(env.systems.console + "/link/export")).status == 400
+    assert env.browser.errors == []
+
+
+@pytest.mark.parametrize("is_report", [False, True])
+async def test_back_to_a_rejected_form_ends_the_session(env: Environment, is_report: bool) -> None:
+    """An empty report returns its form, and a consent without the checkbox returns the error page."""
+    page, _citizen = await link_policy(env, 8 + is_report)
+    if is_report:
+        await page.get_by_role("link", name="Что передано").click()
+        await page.locator('a[href*="topic=error"]').first.click()
+    else:
+        await follow_link(page, "/link/consent?at=0")
+    async with page.expect_navigation():
+        await page.locator("main form").evaluate("form => form.submit()")
+    await expect(page.get_by_role("alert")).to_be_visible()
+    await page.goto(env.systems.urls["gosuslugi"] + "/cabinet")
+    await page.evaluate("history.back()")
+    await expect(page.get_by_role("link", name="Войти через Госуслуги")).to_be_visible()
+    assert (await page.request.get(env.systems.console + "/link/export")).status == 400
+    env.browser.errors.clear()
+
+
+async def test_page_stays_hidden_until_the_session_has_ended(env: Environment) -> None:
+    page, _citizen = await link_policy(env, 5)
+    await env.browser.cleanup.enter_async_context(await page.route("**/link/gosuslugi", lambda _route: None))
+    await page.goto(env.systems.urls["gosuslugi"] + "/cabinet")
+    await page.go_back()
+    await expect(page.locator("[data-state=linked]")).to_be_attached()
+    await expect(page.locator("main")).to_be_hidden()
+    await page.close()
+
+
+@pytest.mark.parametrize("has_left", [False, True])
+async def test_only_the_immediate_retry_of_a_declined_sign_in_needs_no_password(
+    env: Environment, has_left: bool
+) -> None:
+    page = await env.browser.page(**PHONE)
+    await page.goto(env.systems.console + "/link?lang=ru")
+    await page.get_by_role("link", name="Войти через Госуслуги").click()
+    await sign_in_with_esia(page, (await adults(env.systems))[6 + has_left], is_first_time=False)
+    for _ in range(2):
+        await page.get_by_role("button", name="Отказ").click()
+        await expect(page.get_by_text("MM-LINK-DECLINED")).to_be_visible()
+        retry_url = await page.locator("main a").first.get_attribute("href")
+        await page.locator("main a").first.click()
+    if has_left:
+        await page.get_by_role("button", name="Отказ").click()
+        await expect(page.get_by_text("MM-LINK-DECLINED")).to_be_visible()
+        await page.goto(env.systems.console + "/link")
+        await follow_link(page, str(retry_url))
+        await expect(page.get_by_label("Пароль")).to_be_visible()
+    else:
+        await page.get_by_role("button", name="Предоставить").click()
+        await expect(page.get_by_role("heading", name="Мои полисы")).to_be_visible()
+    assert [
+        error for error in env.browser.errors if not error.startswith(("403 ", "Failed to load resource"))
+    ] == []
+    env.browser.errors.clear()
+
+
 async def test_wrong_record_is_reported_reviewed_and_resolved(env: Environment) -> None:
     page, citizen = await link_policy(env, 1)
     number = str(citizen["policy_number"])

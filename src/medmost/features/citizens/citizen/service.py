@@ -125,8 +125,13 @@ class CitizenService:
 
     def leave(self, cookie: str | None) -> None:
         """End a signed-in citizen's session, but neither a login in progress nor the session at ЕСИА."""
+        self.take_declined(cookie)  # the retry may now be another person's
         if self.find_session(cookie):
             self._sessions.end(cookie)
+
+    def take_declined(self, cookie: str | None) -> CitizenSession | None:
+        """Use up the browser's right to retry a declined login without a logout, and return that login."""
+        return self._sessions.take_declined(cookie, self._context.clock.now())
 
     def may_be_logged_in(self, cookie: str | None) -> bool:
         """Return whether a login can have left a session at ЕСИА. A gateway has then issued an ID token."""
@@ -182,6 +187,8 @@ class CitizenService:
         try:
             account = await self._authenticate(session, query)
         except MedmostError as error:
+            if error.code == "MM-LINK-DECLINED":
+                session.declined_at = self._context.clock.now()
             await self._sign_ins.record_error(error, session.subject, session.browser)
             raise
         await self._sign_ins.record_success(ABANDONED)

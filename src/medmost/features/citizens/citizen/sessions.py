@@ -18,6 +18,8 @@ from medmost.systems.gosuslugi.policy_holders import EsiaPolicyHolder
 IDLE_SECONDS = 15 * 60.0
 LIFETIME_SECONDS = 60 * 60.0
 """The idle timeout and the maximum lifetime of a session, in seconds."""
+RETRY_SECONDS: Final = 300.0
+"""How long a declined login can be retried without the logout of ЕСИА or the gateway."""
 MAX_SESSIONS: Final = 5000
 MAX_LOGINS = 300
 LOGIN_WINDOW_SECONDS = 60.0
@@ -48,6 +50,7 @@ class CitizenSession(msgspec.Struct, kw_only=True):
     browser: str = ""  # a random ID, with which the failures of one browser count once
     subject: str = ""  # the account's ID at the gateway, which is known even if the account is rejected
     logged_out_at: float | None = None  # the logout that the sign-in must follow
+    declined_at: float | None = None  # set while the login can be retried without a logout
     id_token: str = ""  # for the gateway's logout only; it is never logged
 
 
@@ -99,6 +102,14 @@ class CitizenSessions:
         session.state = ""
         session.verifier = ""
         return self._put(session)
+
+    def take_declined(self, cookie: str | None, now: float) -> CitizenSession | None:
+        """Return a session whose login has just been declined. Each one is returned only once."""
+        session = self._sessions.get(cookie or "")
+        if session is None or session.declined_at is None:
+            return None
+        declined_at, session.declined_at = session.declined_at, None
+        return session if now - declined_at <= RETRY_SECONDS else None
 
     def end(self, cookie: str | None) -> None:
         self._sessions.pop(cookie or "", None)

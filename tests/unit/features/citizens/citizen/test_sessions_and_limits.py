@@ -189,3 +189,14 @@ def test_esia_errors_map_to_specific_codes() -> None:
 @pytest.mark.parametrize(("sent", "named"), [("invalid_scope", "invalid_scope"), ("Иванова", "error")])
 def test_only_a_standard_oauth_code_is_repeated(sent: str, named: str) -> None:
     assert login_error("Иванова", sent).en == f"Gosuslugi did not confirm the login ({named}): log in again"
+
+
+@pytest.mark.parametrize("delay_seconds", [0.0, sessions.RETRY_SECONDS + 1])
+def test_declined_login_can_be_retried_only_once_and_soon(delay_seconds: float) -> None:
+    store = CitizenSessions()
+    cookie, visit = store.start(None, "ru", 0.0) or ("", None)
+    assert visit is not None
+    assert store.take_declined(cookie, 0.0) is None
+    visit.declined_at = 0.0
+    assert store.take_declined(cookie, delay_seconds) is (None if delay_seconds else visit)
+    assert store.take_declined(cookie, delay_seconds) is None

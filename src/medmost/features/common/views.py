@@ -37,6 +37,8 @@ async def findings_context(
     request: WebRequest, ports: ConsolePorts, chosen: ListFindings, back: Mapping[str, Any]
 ) -> dict[str, Any]:
     """Return the variables of `open_findings.html`. `back` names the task, record or run to return to."""
+    user = optional_user(request)
+    chosen.for_repair = user is not None and user.may(Right.BULK)
     rows = await ports.run(chosen)
     ids = [row.id for row in rows if row.is_repairable]
     # With the digest of each finding, the others are still repaired if one of them changes.

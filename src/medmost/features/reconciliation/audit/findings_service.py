@@ -13,7 +13,7 @@ from medmost.app import App
 from medmost.domain.errors import MedmostError
 from medmost.features.common.service import append_journal_entry
 from medmost.features.reconciliation.audit.open_findings import finding_of, recheck, tag_of
-from medmost.features.reconciliation.audit.repair import find_undelivered, repair
+from medmost.features.reconciliation.audit.repair import SIDE_EFFECTS, find_undelivered, repair
 from medmost.features.reconciliation.audit.report import describe_repair
 from medmost.features.reconciliation.audit.schemas import (
     MAX_OPEN_FINDINGS,
@@ -33,6 +33,8 @@ from medmost.translation import gettext as _
 
 DELIVERY_TIMEOUT_SECONDS: Final = 5.0
 """How long a repair waits for its writes. Later ones are reported as queued."""
+READ_TIMEOUT_SECONDS: Final = 10.0
+"""How long a page waits for the records of the findings that have no tag yet."""
 _NO_REPAIR: Final = ("person enter_", "person correct")
 
 
@@ -48,6 +50,13 @@ async def list_findings(app: App, request: ListFindings) -> list[OpenFinding]:
             tx, request.kind or "", request.what or "", request.clinic or "", MAX_OPEN_FINDINGS
         )
 
+    rows = await app.database.read(read)
+    # A digest needs a tag, which a finding lacks if a migration or 0.12.0 has stored it.
+    if request.for_repair and (untagged := [row for row in rows if _lacks_tag(row)]):
+        with request_purpose("interactive"), suppress(MedmostError, TimeoutError):  # the next load retries
+            async with asyncio.timeout(READ_TIMEOUT_SECONDS):
+                await recheck(app, untagged)
+        rows = await app.database.read(read)
     return [
         OpenFinding(
             id=row.id,
@@ -57,7 +66,7 @@ async def list_findings(app: App, request: ListFindings) -> list[OpenFinding]:
             is_repairable=_is_repairable(row),
             since=row.found_at,
         )
-        for row in await app.database.read(read)
+        for row in rows
         if row.kind in app.context.mappings
     ]
 
@@ -69,6 +78,10 @@ def _describe(app: App, row: StoredFinding) -> Message:
 
 def _is_repairable(row: StoredFinding) -> bool:
     return bool(row.plan) and row.what != "orphan" and not row.plan.startswith(_NO_REPAIR)
+
+
+def _lacks_tag(row: StoredFinding) -> bool:
+    return _is_repairable(row) and row.what not in SIDE_EFFECTS and not tag_of(row)
 
 
 def _selected(tx: Transaction, app: App, request: RepairFindings) -> list[StoredFinding]:
@@ -121,7 +134,10 @@ async def repair_findings(app: App, request: RepairFindings) -> RepairSummary:
         rows = _seen_findings(app, current, request.seen)
         skipped = len(current) - len(rows)
         if skipped and not rows:  # the refusal offers no confirmation, because it displays no values
-            message = _(t"Nothing was repaired. Findings that changed after you saw them: {skipped}.")
+            message = _(
+                t"Nothing was repaired. Findings that changed after you saw them: {skipped}. "
+                t"Before you repair them, open the audit's report and select Show the values."
+            )
             raise Unconfirmed("MM-ACTION-STALE", message, Effect())
         request.applied.append(structs.replace(_effect_of(app, rows), skipped=skipped))
         if rows:

@@ -4,9 +4,13 @@ from collections.abc import AsyncIterator
 from pathlib import Path
 from typing import Any
 
+import msgspec
 import pytest
 
 from medmost.features.reconciliation.audit import findings_service
+from medmost.features.reconciliation.audit.open_findings import finding_of
+from medmost.store.records import audit_findings
+from medmost.store.transaction import Transaction
 from support.console.actions import Click, Form, find_form, open_page
 from support.console.server import Client, ConsoleEnv, console_env, policy
 from support.memory.silent_edits import edit_without_version
@@ -49,6 +53,7 @@ async def test_repair_of_changed_values_is_refused(env: ConsoleEnv) -> None:
             set_phone(env, index, "2222222")
         page, _ = await form.submit(client)
     assert "MM-ACTION-STALE" in page.text_content()
+    assert "select Show the values" in page.text_content()
     assert not page.xpath("//button[.='Confirm']"), "the refusal displays no values"
     assert phones(env) == ["", ""]
 
@@ -91,3 +96,30 @@ async def test_value_that_changes_during_the_repair_is_not_written(
 async def test_report_marks_the_findings_that_its_own_audit_repaired(env: ConsoleEnv) -> None:
     await env.operate("audit", kind="policy", repair=True)
     assert (await env.operate("runs.show", what="audit", id=2))[1]["repaired"] == [0, 1]
+
+
+@pytest.mark.parametrize("changes", [False, True])
+async def test_finding_without_a_tag_is_repaired_at_the_first_click(env: ConsoleEnv, changes: bool) -> None:
+    def remove_tags(tx: Transaction) -> None:
+        rows = audit_findings.of_kind(tx, "policy")
+        untagged = [row._replace(body=msgspec.json.encode(finding_of(row)).decode()) for row in rows]
+        audit_findings.save(tx, untagged, keeps_basis=True)
+
+    await env.backend.database.write(remove_tags)
+    async with env.browser("senior") as client:
+        form = await repair_form(env, client)
+        if changes:
+            set_phone(env, 0, "2222222")
+        await form.submit(client)
+    assert phones(env) == ["" if changes else "1111111", "1111111"]
+
+
+async def test_report_does_not_mark_a_finding_that_returned_after_its_repair(env: ConsoleEnv) -> None:
+    async with env.browser("senior") as client:
+        await (await repair_form(env, client)).submit(client)
+    for index in range(2):
+        set_phone(env, index, "2222222")
+    await env.operate("audit", kind="policy")
+    first, second = [(await env.operate("runs.show", what="audit", id=id_))[1] for id_ in (1, 2)]
+    assert (first["repaired"], len(second["report"]["findings"])) == ([0, 1], 2)
+    assert not second.get("repaired")

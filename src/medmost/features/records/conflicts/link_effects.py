@@ -27,8 +27,7 @@ def consequences_of(work: WorkingSet, row: PairRow, field: str, value: Any) -> l
     holder = link and (link.confirmed.get(row.pair.id) or link.holder)
     cards = {side: person_of((row.pair.side(side).current or {}) | {field: value}) for side in BOTH}
     verdicts = {side: compare_with_consenter(holder, card).answer for side, card in cards.items() if holder}
-    is_held = is_held or "different" in verdicts.values()
     # At Gosuslugi, a small difference is only a field conflict.
-    suspends = is_held or verdicts.get(Side.EMIAS) == "ambiguous"
+    suspends = is_held or "different" in verdicts.values() or verdicts.get(Side.EMIAS) == "ambiguous"
     result: list[Consequence] = ["suspends_link"] if link and suspends and not link.suspension else []
     return [*result, "holds_policy"] if is_held else result

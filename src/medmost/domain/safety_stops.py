@@ -39,6 +39,11 @@ class ChangeType(StrEnum):
         return f"{system}:{self}"
 
 
+def unseen_change_at(system: str) -> str:
+    """Return the trigger of a create that changed after a user saw it. It contains that of any change."""
+    return f"{ChangeType.CHANGES.at(system)}:unseen"
+
+
 class Limit(msgspec.Struct, frozen=True):
     """A threshold given as a percentage of the known records, clamped between `least` and `most`."""
 

@@ -8,12 +8,14 @@ so the next change to the record is blocked again.
 from collections.abc import Iterable, Sequence
 from typing import Final, Literal, NamedTuple
 
+from medmost.domain.record import Side
+from medmost.domain.safety_stops import unseen_change_at
 from medmost.store.clock import CLOCK_TOLERANCE_SECONDS
 from medmost.store.controls.safety_stops import SafetyStopRow
 from medmost.store.transaction import Transaction, query_in
 
 DELETES: Final = "deletes"
-Which = Literal["all", "deletes", "others"]
+Which = Literal["all", "deletes", "others", "creates", "updates"]
 
 _DELETES: Final = (
     "((delivery.side = 'emias' AND pair.e_presence = 'here' AND pair.g_presence = 'gone') OR "
@@ -23,6 +25,10 @@ _DELETES: Final = (
 _TARGET_EXISTS: Final = (
     "CASE delivery.side WHEN 'emias' THEN pair.e_presence ELSE pair.g_presence END = 'here'"
 )
+_SOURCE_EXISTS: Final = (
+    "CASE delivery.side WHEN 'emias' THEN pair.g_presence ELSE pair.e_presence END = 'here'"
+)
+_CREATES: Final = f"({_SOURCE_EXISTS} AND NOT ({_TARGET_EXISTS}))"
 _SOURCE_SEEN_AT: Final = "CASE delivery.side WHEN 'emias' THEN pair.g_seen_at ELSE pair.e_seen_at END"
 _CHANGED: Final = (
     f"CASE WHEN {_DELETES} THEN COALESCE({_SOURCE_SEEN_AT}, 0) > ? AND {_SOURCE_SEEN_AT} <= ? "
@@ -30,11 +36,13 @@ _CHANGED: Final = (
     "ELSE (COALESCE(pair.g_seen_at, 0) > ? AND pair.g_seen_at <= ?) "
     "OR (COALESCE(pair.e_seen_at, 0) > ? AND pair.e_seen_at <= ?) END"
 )
-"""Matches a delivery whose record was received in a period. For a deletion, only its tombstone counts."""
+"""Matches a delivery whose record changed in a period. For a deletion, only its tombstone counts."""
 _FILTERS: Final[dict[Which, str]] = {
     "all": "",
     "deletes": f" AND {_DELETES}",
     "others": f" AND NOT {_DELETES}",
+    "creates": f" AND {_CREATES}",
+    "updates": f" AND NOT {_DELETES} AND NOT {_CREATES}",
 }
 
 
@@ -172,6 +180,16 @@ def let_all_through(
         f"WHERE (pair, side) IN (SELECT delivery.pair, delivery.side {held})",
         (_exemption(safety_stop, deletes=deletes), *values),
     ).rowcount
+
+
+def mark_unseen(tx: Transaction, selection: Selection) -> None:
+    """Give the selected deliveries the trigger of a change in their source, so that a stop can hold them."""
+    held, values = selection.sql()
+    tx.execute(
+        "UPDATE delivery SET triggers = triggers || CASE side WHEN 'emias' THEN ? ELSE ? END "
+        f"WHERE (pair, side) IN (SELECT delivery.pair, delivery.side {held})",
+        (f" {unseen_change_at(Side.GOSUSLUGI)}", f" {unseen_change_at(Side.EMIAS)}", *values),
+    )
 
 
 def _exemption(safety_stop: SafetyStopRow, *, deletes: bool) -> str:

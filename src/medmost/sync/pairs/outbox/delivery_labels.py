@@ -10,7 +10,7 @@ from medmost.domain.pair import Pair
 from medmost.domain.patients.reassignment import has_other_patients_copy
 from medmost.domain.reasons import FORBIDDING, Reason
 from medmost.domain.record import BOTH, Side
-from medmost.domain.safety_stops import ChangeType
+from medmost.domain.safety_stops import ChangeType, unseen_change_at
 from medmost.domain.states import DeliveryState, Hold, Presence
 from medmost.domain.traffic.priorities import URGENT_RANK
 from medmost.domain.traffic.rate_limits import MAX_FAST_RETRIES
@@ -51,7 +51,7 @@ def label_deliveries(work: UnitOfWork, row: PairRow, plan: Plan) -> None:
         if awaits_stage and replaces_copy and plan.in_trial(pair) is not None:
             delivery.state = DeliveryState.DUE
             work.save_delivery(delivery)
-        triggers = " ".join(_triggers(pair, kind, side, plan))
+        triggers = " ".join([*_triggers(pair, kind, side, plan), *_retained_triggers(delivery, side, plan)])
         is_citizen_request = kind.is_appointment and side is Side.EMIAS
         needs_clinic = triggers or is_citizen_request or has_other_patients_copy(pair, kind)
         clinic = (clinic_of(row) or delivery.clinic) if needs_clinic else ""
@@ -80,6 +80,12 @@ def _label_set_aside(work: UnitOfWork, delivery: Delivery, *, is_set_aside: bool
         delivery.state = DeliveryState.DUE
         delivery.reason = WaitReason.SET_ASIDE if is_set_aside else ""
         work.save_delivery(delivery)
+
+
+def _retained_triggers(delivery: Delivery, side: Side, plan: Plan) -> list[str]:
+    """Return the trigger that a release gave to a create, because the pair cannot show that it was unseen."""
+    trigger = unseen_change_at(side.other)
+    return [trigger] if trigger in delivery.triggers and not plan.retracts else []
 
 
 def _triggers(pair: Pair, kind: Kind, side: Side, plan: Plan) -> list[str]:

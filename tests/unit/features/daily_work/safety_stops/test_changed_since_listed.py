@@ -5,11 +5,13 @@ from pathlib import Path
 
 import pytest
 
+from medmost.domain.record import Side
 from medmost.domain.safety_stops import ChangeType
 from medmost.store.controls import safety_stops, stages
 from medmost.store.transaction import Transaction
 from support.console.actions import Click, find_form, open_page
 from support.console.server import ConsoleEnv, console_env, policy
+from support.memory.patients import ANNA, document, records, register_patients, result
 
 pytestmark = pytest.mark.slow
 RESUME = Click("/brakes/1", "^Resume sync", {"reason": "confirmed"})
@@ -102,3 +104,95 @@ async def test_released_change_is_held_again_if_it_changes_before_it_is_sent(env
     await env.backend.database.write(lambda tx: stages.set_paused(tx, "policy", False))
     await env.backend.synchronize()
     assert published(env) == ["Ежова", "Рыбова"]
+
+
+@pytest.mark.parametrize("names", [("Чижова", "Чижова"), ("Ежова", "Чижова")], ids=["after", "before"])
+async def test_saving_the_same_values_hides_no_change(env: ConsoleEnv, names: tuple[str, str]) -> None:
+    refs = await stop(env, ChangeType.CHANGES)
+    await rename(env, "Ежова", *refs)
+    listed = (await env.operate("brakes.show", id=1))[1]
+    for name in names:
+        await rename(env, name, refs[0])
+    assert (await env.operate("brakes.release", ids=[1], as_of=listed["as_of"]))[1]["still_held"] == 1
+    assert published(env) == ["Ежова", "Рыбова"]
+
+
+async def test_listed_create_that_has_changed_stays_held_and_is_counted(env: ConsoleEnv) -> None:
+    backend = env.backend
+
+    async def save(number: str, title: str, ref: str | None = None) -> str:
+        ref = backend.emias.put("result", result(ANNA, number, title=title), ref)
+        await backend.synchronize()
+        return ref
+
+    def titles() -> list[str]:
+        return sorted(fields["title"] for fields in records(backend, Side.GOSUSLUGI, "result"))
+
+    await register_patients(backend)
+    await backend.database.write(lambda tx: safety_stops.hold(tx, "MM-BRAKE-CANARY", kind="result", at=1.0))
+    ref = await save("a", "listed")
+    await save("b", "unchanged")
+    listed = (await env.operate("brakes.show", id=1))[1]
+    await save("a", "unseen", ref)
+    await save("c", "later")
+    released = (await env.operate("brakes.release", ids=[1], as_of=listed["as_of"]))[1]
+    assert (released, titles()) == ({"released": [1], "still_held": 1}, ["later", "unchanged"])
+    await save("a", "replanned", ref)
+    assert titles() == ["later", "unchanged"]
+    listed = (await env.operate("brakes.show", id=2))[1]
+    assert listed["count"] == {"result": 1}
+    await env.operate("brakes.release", ids=[2], as_of=listed["as_of"])
+    assert titles() == ["later", "replanned", "unchanged"]
+
+
+async def test_successor_of_a_complete_stop_holds_no_update_that_was_queued_later(env: ConsoleEnv) -> None:
+    refs = await stop(env, None)
+    await rename(env, "Ежова", refs[0])
+    listed = (await env.operate("brakes.show", id=1))[1]
+    await rename(env, "Чижова", *refs)
+    assert (await env.operate("brakes.release", ids=[1], as_of=listed["as_of"]))[1]["still_held"] == 1
+    assert published(env) == ["Рыбова", "Чижова"]
+
+
+@pytest.mark.parametrize("is_released", [False, True], ids=["listed", "released"])
+async def test_deletion_of_a_result_is_sent_although_its_copy_changes_first(
+    env: ConsoleEnv, is_released: bool
+) -> None:
+    def hold(tx: Transaction) -> None:
+        safety_stops.hold(tx, "MM-BRAKE-DELETES", system="emias", kind="result", at=1.0)
+        safety_stops.set_scope(tx, safety_stops.active(tx)[0], ChangeType.DELETES, [], "")
+        stages.set_paused(tx, "result", True)
+
+    backend = env.backend
+    await register_patients(backend)
+    ref = backend.emias.put("result", result(ANNA, "a"))
+    await backend.synchronize()
+    await backend.database.write(hold)
+    backend.emias.remove("result", ref)
+    await backend.synchronize()
+    listed = (await env.operate("brakes.show", id=1))[1]
+    release = {"ids": [1], "only": [listed["rows"][0]["id"]], "as_of": listed["as_of"]}
+    if is_released:
+        await env.operate("brakes.release", **release)
+    edited = document("result", Side.GOSUSLUGI, policy_number=ANNA, document_id="a", title="edited")
+    backend.gosuslugi.put("result", edited, backend.gosuslugi.refs("result")[0])
+    await backend.synchronize()
+    if not is_released:
+        await env.operate("brakes.release", **release)
+    await backend.database.write(lambda tx: stages.set_paused(tx, "result", False))
+    await backend.synchronize()
+    assert records(backend, Side.GOSUSLUGI, "result") == []
+
+
+async def test_approval_counts_the_records_that_changed_after_the_proposal(env: ConsoleEnv) -> None:
+    refs = await stop(env, None)
+    env.backend.emias.remove("policy", refs[0])
+    await rename(env, "Ежова", refs[1])
+    proposed = (await env.operate("brakes.release", ids=[1], actor="anna", alone=False))[1]
+    await rename(env, "Чижова", refs[1])
+    click = Click(f"/bulk/{proposed['proposal']}", "^Approve")
+    async with env.browser("senior") as client:
+        form = find_form(await open_page(client, click.page), click, "/bulk/{id}/approve")
+        page = await open_page(client, (await form.submit(client))[1])
+    assert "were not sent: 1." in page.text_content()
+    assert "Чижова" not in published(env)

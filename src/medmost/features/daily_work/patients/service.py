@@ -81,7 +81,7 @@ async def show_patient(app: App, request: ShowPatient) -> Patient:
         stored = store.versions(tx, work.group(number))
         ids = sorted((id_ for id_, (kind, __) in stored.items() if kind in kinds), reverse=True)
         first = [request.pair] if request.pair in ids and not request.after else []
-        problems = [] if request.after else store.problems(tx, ids)[:PAGE_SIZE]
+        problems = store.problems(tx, ids)[:PAGE_SIZE] if len(ids) > PAGE_SIZE and not request.after else []
         ids = [id_ for id_ in ids if id_ != request.pair and (not request.after or id_ < request.after)]
         policy_ids = sorted(id_ for id_ in stored if stored[id_][0] == POLICY)
         page = list(dict.fromkeys(first + problems + ids[:PAGE_SIZE]))

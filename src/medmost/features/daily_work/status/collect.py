@@ -246,7 +246,7 @@ def _channel_activity(
 ) -> dict[str, ChannelActivity]:
     context = engine.context
     activity = {}
-    failing = streaks.failing_since(tx)
+    failing = streaks.failing_since(tx) if context.federal_services else {}
     for service in context.federal_services:
         last_ok = channel_successes.last(tx, service)
         # No call follows a citizen's failed request, so only its incident can say that a route still fails.
@@ -303,8 +303,8 @@ def stored_status(
         "deliveries": Deliveries(**deliveries.pending(tx)),
         "decided_conflicts": conflicts.decided_count(tx),
         "unsigned": documents.count_unsigned(tx) if with_refs else 0,  # pages have it in the menu
-        "not_final": deliveries.count_not_final(tx),
-        "open_findings": audit_findings.count_opened(tx),
+        "not_final": deliveries.count_not_final(tx) if with_refs else 0,  # both decide only the exit code
+        "open_findings": audit_findings.count_opened(tx) if with_refs else 0,
         "upgrade_steps": upgrade_steps.count_unfinished(tx) if with_refs else 0,  # no page shows it
         "linked_citizens": link_counts.linked_citizens(tx),
         "paused": paused,

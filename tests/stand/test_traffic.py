@@ -299,3 +299,9 @@ async def test_record_that_was_only_listed_can_be_fetched_by_id() -> None:
         async with session.get(f"{url}/api/v1/slots/v3") as response:
             assert response.status == 501
     assert replay.missed == ["GET /api/v1/slots/v3"]
+
+
+def test_future_date_never_moves_back() -> None:
+    """A schedule that ended earlier would close the slots of a recording, whose times are not masked."""
+    days = [str(datetime.now(MOSCOW).date() + timedelta(days=count)) for count in range(2, 400)]
+    assert all(Mask(b"key").text(day) > day for day in days)

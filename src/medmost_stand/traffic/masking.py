@@ -131,14 +131,19 @@ class Mask:
         return self._digits(digits)
 
     def _day(self, value: str, year: int, month: int, day: int, *, russian: bool) -> str:
-        """Shift a date, but not across today, because that would reopen or end its record."""
+        """Shift a date, but not across today, because that would reopen or end its record.
+
+        A future date only moves forward, because an earlier end of a schedule would close its slots.
+        """
         try:
             known = date(year, month, day)
         except ValueError:
             return self._with_digits(value, self._digits("".join(filter(str.isdigit, value))))
         shift = timedelta(days=self._keyed_hash("day", known.isoformat()) % 599 - 300 or 300)
-        crosses_today = (known > self._today) != (known + shift > self._today)
-        result = known - shift if crosses_today else known + shift
+        if known > self._today:
+            result = known + abs(shift)
+        else:
+            result = known - shift if known + shift > self._today else known + shift
         return f"{result:%d.%m.%Y}" if russian else result.isoformat()
 
     @staticmethod

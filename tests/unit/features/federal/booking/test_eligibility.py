@@ -45,14 +45,25 @@ async def test_last_name_may_differ_if_both_numbers_match(tmp_path, details, is_
         assert bool(response.first("Patient_Id")) == is_found
 
 
-def test_built_in_table_limits_pediatricians_and_gynecologists(tmp_path):
+def test_built_in_table_limits_therapists_pediatricians_and_gynecologists(tmp_path):
     limits = {
         code: (post.min_age, post.max_age, post.sex) for code, post in load_posts(tmp_path).listed.items()
     }
     assert {code: limit for code, limit in limits.items() if any(limit)} == {
         "201": (None, 17, None),
         "46": (None, None, "female"),
+        **dict.fromkeys(("602", "200", "2017"), (18, None, None)),
     }
+
+
+@pytest.mark.parametrize("title", ["Врач-терапевт", "Врач-терапевт участковый"])
+def test_therapists_start_at_18(title):
+    post = load_posts().get(title)
+    assert (post.serves(17, None), post.serves(18, None)) == (False, True)
+
+
+def test_own_row_without_limits_serves_children(tmp_path):
+    assert load_posts(write_posts(tmp_path, ",,")).get("602").serves(5, None)
 
 
 async def test_failed_identifications_are_counted_and_the_lockout_is_named(tmp_path):

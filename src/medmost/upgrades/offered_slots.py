@@ -31,6 +31,20 @@ def index_schedules(tx: Transaction, context: Context, after: int) -> int | None
     return index_batch(tx, context.cipher, SCHEDULE, after)
 
 
+def hold_other_zones(tx: Transaction, context: Context, after: int) -> int | None:
+    """Hold the stored schedules whose clinic is in another time zone by its OID."""
+    if (mapping := context.mappings.get(SCHEDULE)) is None:
+        return None
+    ids = pairs.open_ids(tx, SCHEDULE, after, BATCH_SIZE)
+    work = UnitOfWork(tx, context, READ.action)
+    for row in work.open_pairs(ids):
+        if (doc := row.pair.emias.doc) and is_other_zone(mapping.read(Side.EMIAS, doc).problems):
+            remap_pair(row.pair, mapping, lambda _, reading: reading)
+            replan(work, row)
+    finish(work)
+    return ids[-1] if len(ids) == BATCH_SIZE else None
+
+
 def close(tx: Transaction, context: Context, after: int) -> int | None:
     if (mapping := context.mappings.get(_SLOT)) is None:
         return None

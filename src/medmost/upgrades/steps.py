@@ -70,6 +70,7 @@ STEPS: Final = (
     Step("upgrade.slot_rows", slot_rows.convert),
     Step(clinics.POSITION_SETTING, indexes.index_owning_clinics),
     Step("upgrade.offered_slots", offered_slots.close),
+    Step("upgrade.other_zones", offered_slots.hold_other_zones),
 )
 """The steps that delay the start run first, and then the others, each group in this order."""
 

@@ -11,9 +11,11 @@ from medmost.domain.record import Side
 from medmost.features.daily_work.tasks import grouping
 from medmost.features.daily_work.tasks.causes import advice_for
 from medmost.features.daily_work.tasks.titles import title
-from medmost.mapping.load import load_mappings
+from medmost.mapping import time_zones
+from medmost.mapping.load import KindFolders, load_mappings
 from medmost.store.controls import drift, safety_stops
 from medmost.sync.remapping.mapping_versions import check_mapping_versions
+from medmost.upgrades.offered_slots import hold_other_zones
 from support.config_files import load_with
 from support.memory.app import MemoryEnv, mappings, memory_env
 from support.memory.erasure import ANNA, policy
@@ -101,3 +103,48 @@ async def test_held_records_share_a_task_whose_line_releases_them(tmp_path: Path
         assert await env.database.read(safety_stops.active) == []
         assert (await env.states("slot"), booked(env)) == ({"level": 9}, 9)
         assert slots(env) == ["Свободно"] * 9
+
+
+URAL = "1.2.643.5.1.13.13.12.2.66.10425"
+
+
+@pytest.mark.parametrize("kind", ["schedule", "visit"])
+@pytest.mark.parametrize(
+    ("oid", "is_held"),
+    [
+        (URAL, True),
+        (f"{URAL}.0.17", True),
+        ("1.2.643.5.1.13.13.12.3.2.15", True),
+        ("1.2.643.5.1.13.3.25.39.15", True),
+        ("1.2.643.5.1.13.13.12.2.78.66", False),
+        ("1.2.643.5.1.13.13.12.2.666.1", False),
+        ("1.2.643.100.66.1", False),
+    ],
+)
+def test_region_in_the_oid_reveals_another_zone(kind: str, oid: str, is_held: bool) -> None:
+    doc = record(kind, "2026-11-23T04:00:00Z" * (kind == "visit"), organization_oid=oid)
+    problems = mappings()[kind].read(Side.EMIAS, doc).problems
+    assert [problem.field for problem in problems] == ["organization_oid"] * is_held
+
+
+async def test_upgrade_closes_slots_of_another_region_until_the_zone_is_confirmed(tmp_path, monkeypatch):
+    async with memory_env(tmp_path) as env:
+        await check_mapping_versions(env.context, env.database)
+        with monkeypatch.context() as earlier_release:
+            earlier_release.setattr(time_zones, "_OTHER_REGIONS", ())
+            env.emias.put("organization", record("organization", oid=URAL, parent_oid=None))
+            env.emias.put("schedule", record("schedule", organization_oid=URAL, from_date=None, to_date=None))
+            env.emias.put("slot", record("slot", "2036-11-23T04:00:00Z"))
+            await env.synchronize()
+        assert slots(env) == ["Свободно"]
+        await env.database.write(lambda tx: hold_other_zones(tx, env.context, 0))
+        await env.synchronize()
+        assert slots(env) == ["Закрыто"]
+        (task,) = await env.database.read(lambda tx: grouping.current(tx, None, env.context.clock.now()))
+        assert task.key == grouping.OTHER_ZONE
+
+    confirmed = load_mappings(KindFolders(time_zone="Europe/Moscow"))
+    async with memory_env(tmp_path, systems=env.systems, compiled=confirmed) as env:
+        await check_mapping_versions(env.context, env.database)
+        await env.synchronize()
+        assert (await env.states("schedule"), slots(env)) == ({"level": 1}, ["Свободно"])

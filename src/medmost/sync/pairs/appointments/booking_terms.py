@@ -11,15 +11,18 @@ from medmost.domain.appointments.bookable import (
     ORGANIZATION,
     SCHEDULE,
     Obstacle,
+    Period,
     Terms,
     day_at,
     find_obstacle,
+    format_periods,
     terms_of,
 )
 from medmost.domain.horizon import parse_time
 from medmost.domain.pair import Pair
 from medmost.domain.record import Fields
 from medmost.domain.states import Presence
+from medmost.mapping.time_zones import is_other_zone
 from medmost.store.records import pairs
 from medmost.store.transaction import Transaction, query_in
 from medmost.sync.pairs.context import Context
@@ -97,6 +100,8 @@ def last_known(tx: Transaction, context: Context, kind: str, names: Iterable[str
 def last_fields(pair: Pair) -> Fields:
     """Return the clinic's last readable fields. A deleted record is not `active`."""
     fields = pair.emias.current or pair.emias.baseline or {}
+    if is_other_zone(pair.emias.problems):  # its slots must not be offered for the wrong hour
+        fields = fields | {CLOSED_PERIODS: format_periods([Period()])}
     return fields | {"active": False} if pair.emias.presence == Presence.GONE else fields
 
 

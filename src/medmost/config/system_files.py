@@ -220,10 +220,22 @@ def with_channels(
                 (gosuslugi,) if channel in channel_group else ()
                 for channel_group in (ON_REQUEST_CHANNELS, SINGLE_WRITER_CHANNELS)
             )
-            changed[kind] = mappings[kind].with_kind(
+            mapping = _without_required_type(mappings[kind]) if kind == POLICY else mappings[kind]
+            changed[kind] = mapping.with_kind(
                 on_demand_sides=on_demand_sides, sole_writer_sides=sole_writer_sides, channel=channel
             )
     return changed
+
+
+def _without_required_type(policy: KindMapping) -> KindMapping:
+    """Make a policy's type optional, because only the exchange API needs it."""
+    fields = tuple(
+        msgspec.structs.replace(field, required=False, on_invalid="omit")
+        if field.name == "policy_type"
+        else field
+        for field in policy.rule.fields
+    )
+    return policy.with_rule(msgspec.structs.replace(policy.rule, fields=fields))
 
 
 def _login_errors(side: Side, system: SystemFile) -> Iterator[Message]:

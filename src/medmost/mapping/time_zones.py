@@ -49,7 +49,9 @@ def with_zone_check(read: Callable[[Doc], Reading], rule: KindRule, kind: Kind) 
                 break
         if start and isinstance(wire, str) and _has_other_offset(wire):
             name = start.name
-        elif (region := _REGION.match(wire := reading.fields.get(_CLINIC) or "")) and region[1] in _OTHER_REGIONS:
+        elif (region := _REGION.match(wire := reading.fields.get(_CLINIC) or "")) and region[
+            1
+        ] in _OTHER_REGIONS:
             name = _CLINIC
         else:
             return reading

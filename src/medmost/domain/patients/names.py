@@ -8,6 +8,7 @@ _PLACEHOLDER: Final = re.compile(
     r"(?:(?:НОВОРОЖД\w*|Н/Р|МЛАДЕНЕЦ|РЕБЕНОК|МАЛЬЧИК|ДЕВОЧКА|СЫН|ДОЧЬ|БЕЗ ИМЕНИ|Б/И|НЕТ|НЕ УКАЗАНО"
     r"|НЕИЗВЕСТ\w*)\b[\W\d]*)+"
 )
+_PATRONYMIC: Final = re.compile(r" \S+(?:ИЧ|ВНА|ИЧНА|[ -](?:ОГЛЫ|УУЛУ|УГЛИ|КЫЗЫ|КИЗИ))$")
 _KEYBOARD_ROWS: Final = "ЙЦУКЕНГШЩЗХЪ ФЫВАПРОЛДЖЭ ЯЧСМИТЬБЮ"
 _SIMILAR_NAMES: Final = frozenset(
     """
@@ -33,6 +34,12 @@ def is_respelling(first: str, second: str) -> bool:
     if shorter[:2] == longer[:2] and SequenceMatcher(None, shorter, longer).ratio() >= 0.8:
         return True
     return not {first, second} <= _SIMILAR_NAMES and _is_typo(shorter, longer)
+
+
+def are_related(first: str, second: str) -> bool:
+    """Return whether two first names are equal or respelled, apart from a patronymic in the same field."""
+    first, second = (_PATRONYMIC.sub("", name) for name in (first, second))
+    return first == second or is_respelling(first, second)
 
 
 def _is_typo(shorter: str, longer: str) -> bool:

@@ -4,6 +4,8 @@ The policy number, the birth date and one more identifier must match, according 
 The reasons for a mismatch must not be disclosed, because they would help an attacker guess the details.
 """
 
+from itertools import combinations
+
 from medmost.domain.patients.identity import (
     IdentityVerdict,
     Person,
@@ -24,7 +26,21 @@ from medmost.systems.gosuslugi.policy_holders import EsiaPolicyHolder
 
 
 async def policy_at(context: Context, database: Database, system: System, number: str) -> Fields | None:
-    """Fetch a policy by its current or previous number. Return None unless exactly one matches.
+    """Fetch a policy by its current or previous number. Return None unless exactly one person has it."""
+    return card_of_one_person(await cards_at(context, database, system, number))
+
+
+def card_of_one_person(cards: list[Fields]) -> Fields | None:
+    """Return the most useful of one person's cards, or None if they may describe several people."""
+    if any(same_person(a, b).answer != "same" for a, b in combinations(map(person_of, cards), 2)):
+        return None
+    return max(
+        cards, key=lambda card: (card.get("status") != "closed", bool(card.get("snils"))), default=None
+    )
+
+
+async def cards_at(context: Context, database: Database, system: System, number: str) -> list[Fields]:
+    """Fetch the cards that have or had a policy number.
 
     A card that was merged into another of the matching cards does not count, unless it is another person's.
     Errors from the `System` are propagated.
@@ -45,8 +61,7 @@ async def policy_at(context: Context, database: Database, system: System, number
             return False
         return same_person(person_of(cards[ref]), person_of(cards[survivor])).answer != "different"
 
-    current = [card for ref, card in cards.items() if not is_merged(ref)]
-    return current[0] if len(current) == 1 else None
+    return [card for ref, card in cards.items() if not is_merged(ref)]
 
 
 def person_of_holder(holder: EsiaPolicyHolder, number: str) -> Person:

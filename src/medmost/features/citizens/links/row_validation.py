@@ -16,7 +16,7 @@ from medmost.domain.record import POLICY, Side
 from medmost.domain.states import Presence
 from medmost.domain.values import parse
 from medmost.features.citizens.links.create import LinkRequest, rejection, validate_link_request
-from medmost.features.citizens.links.matching import policy_at
+from medmost.features.citizens.links.matching import card_of_one_person, cards_at
 from medmost.features.citizens.links.row_dates import (
     NOT_IN_EFFECT,
     OUTSIDE_PERIOD,
@@ -165,7 +165,7 @@ async def verify_row(app: App, row: ConsentRow) -> ConsentRow | Refused:
     Return the row with the verified holder, or the error. If EMIAS did not respond, its `means` is "wait".
     """
     try:
-        policy = await policy_at(
+        cards = await cards_at(
             app.context, app.database, app.systems[Side.EMIAS], row.link_request.policy_number
         )
     except Unusable:
@@ -180,6 +180,10 @@ async def verify_row(app: App, row: ConsentRow) -> ConsentRow | Refused:
     except MedmostError as error:
         message = _(t"the policy was not linked because it could not be verified: {error}")
         return Refused(error.code, message, means="wait")
+    policy = card_of_one_person(cards)
+    if policy is None and any(card.get("policy_number") == row.link_request.policy_number for card in cards):
+        message = _("a second card has this policy number and other details: have the clinic correct it")
+        return rejection("MM-LINK-PERSON", message, "policy_number")
     if policy is None:
         message = _("EMIAS has no policy with this number").map(apply_system_titles)
         system = app.systems[Side.EMIAS]

@@ -64,6 +64,7 @@ PATIENT: Final = {
     "last_name": "Last_Name",
     "first_name": "First_Name",
     "patronymic": "Middle_Name",
+    "sex_code": "Sex",
 }
 HUB_FAILURES: Final = ("ERROR_DATA_MIS", "RECORD_NOT_CREATED_AT_EPGU", "DATA_TRANSFER_ERROR_AT_EPGU")
 """The values of `Canceled_Reason` with which the hub itself withdraws a booking."""

@@ -2,12 +2,15 @@
 
 import pytest
 
+from medmost.config.system_files import with_channels
 from medmost.domain.consents.consent import age
 from medmost.domain.errors import Fatal
+from medmost.domain.record import Side
 from medmost.features.federal.booking.posts import load_posts, read_posts
 from medmost.store.channels import bookings
 from medmost.systems.settings import FerSettings
 from support.fakes.fer_hub import ANNA, CLINIC, V1, FakeHubClient, booking_env, connect_hub, record, visits
+from support.memory.app import mappings
 
 pytestmark = pytest.mark.slow
 
@@ -32,14 +35,22 @@ def write_posts(folder, limits, columns="min_age,max_age,sex"):
         ({"Last_Name": "Замужняя", "SNILS": ""}, False),
         ({"Last_Name": "Замужняя", "OMS_Number": ""}, False),
         ({"First_Name": "Мария"}, False),
+        ({"First_Name": "Алённа", "Sex": "F"}, True),
+        ({"First_Name": "Алёна Игоревна"}, True),
+        ({"First_Name": "Алёна Мария"}, False),
+        ({"First_Name": "Мария Игоревна"}, False),
+        ({"First_Name": "Ален", "Sex": "M"}, False),
+        ({"First_Name": "Алённа", "SNILS": ""}, False),
+        ({"First_Name": "Алённа", "OMS_Number": ""}, False),
+        ({"First_Name": "Алённа", "Birth_Date": ""}, False),
         ({"Birth_Date": "1985-03-16"}, False),
         ({"Birth_Date": ""}, False),
         ({"SNILS": "12345678964"}, False),
     ],
 )
-async def test_last_name_may_differ_if_both_numbers_match(tmp_path, details, is_found):
+async def test_names_may_differ_if_both_numbers_match(tmp_path, details, is_found):
     async with booking_env(tmp_path) as (env, hub):
-        env.emias.put("policy", record("policy", policy_number=NUMBER, snils="11223344595"))
+        env.emias.put("policy", record("policy", policy_number=NUMBER, snils="11223344595", sex="female"))
         await env.synchronize()
         response = await hub.identify(NUMBER, **{"SNILS": SNILS} | details)
         assert bool(response.first("Patient_Id")) == is_found
@@ -227,3 +238,28 @@ def test_limits_can_be_written_in_russian_by_a_spreadsheet(tmp_path):
 def test_invalid_limit_is_rejected_with_its_line(tmp_path, columns, limits, message):
     with pytest.raises(Fatal, match=message):
         load_posts(write_posts(tmp_path, limits, columns))
+
+
+@pytest.mark.parametrize(("channels", "is_held"), [({}, True), ({"policy": "none"}, False)])
+@pytest.mark.parametrize("policy_type", [None, "9"])
+def test_only_the_exchange_needs_a_policy_type(channels, is_held, policy_type):
+    mapping = with_channels(mappings(), channels)["policy"]
+    assert bool(mapping.read(Side.EMIAS, record("policy") | {"policyType": policy_type}).problems) == is_held
+
+
+async def test_patient_with_two_identical_cards_books(tmp_path):
+    async with booking_env(tmp_path) as (env, hub):
+        env.emias.put("policy", record("policy", policy_number=ANNA, snils=None))
+        await env.synchronize()
+        await hub.identify(ANNA)
+        assert (await hub.book((await hub.free_times())[0])).code == "SUCCESS"
+
+
+async def test_patient_is_not_found_while_a_corrected_snils_awaits_confirmation(tmp_path):
+    async with booking_env(tmp_path) as (env, hub):
+        card = env.emias.put("policy", record("policy", policy_number=NUMBER, snils="11223344595"))
+        await env.synchronize()
+        await env.link(NUMBER)
+        env.emias.edit("policy", card, snils="08765430300")
+        await env.synchronize()
+        assert (await hub.identify(NUMBER)).code == "PATIENT_NOT_FOUND"

@@ -197,6 +197,17 @@ class ReservesSlots(Protocol):
         ...
 
 
+@runtime_checkable
+class FindsVisits(Protocol):
+    """A system that can search for a patient's visits."""
+
+    async def visits_of(
+        self, kind: str, cards: Sequence[str], since: float, known: frozenset[str]
+    ) -> list[Observation]:
+        """Return the active visits from a Unix time on, except those with a `known` ID or origin ID."""
+        ...
+
+
 def batch_size_of(system: object, kind: str, op: str) -> int:
     """Return how many concurrent writes (`create` or `put`) a system or channel now sends in one request."""
     # This runs for every write, and `isinstance` with a protocol is slow.

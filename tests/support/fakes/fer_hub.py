@@ -30,12 +30,15 @@ from medmost.features.federal.booking.local_visits import LocalRecords
 from medmost.features.federal.booking.places import Places
 from medmost.features.federal.booking.posts import load_posts
 from medmost.features.federal.booking.protocol import ResponseRenderer
+from medmost.features.federal.documents.dictionaries.loader import DictionaryCache
 from medmost.metrics import Metrics
+from medmost.sync.inbound.fhir_state import FhirState
 from medmost.systems.channels import ChannelRouter
 from medmost.systems.settings import FerSettings
 from medmost.systems.soap.envelope import IncomingCall, SoapResponse, Templates, build_envelope
 from support.fakes.fer_schema import validate_response
 from support.memory.app import ManualClock, MemoryEnv, mappings, memory_env
+from support.memory.fhir_clinic import MAPPINGS, FhirClinic
 from support.memory.systems import both_systems
 
 V1 = "http://www.rt-eu.ru/med/er/"
@@ -146,8 +149,8 @@ class HubCalls:
         data = "".join(f"<{name}>{value}</{name}>" for name, value in (defaults | overrides).items())
         return await self.call("GetPatientInfo", f"<Patient_Data>{data}</Patient_Data>", session=session)
 
-    async def free_times(self, clinic: str = CLINIC, **options: Any) -> list[str]:
-        fields = f"<Specialist_SNILS>{DOCTOR}</Specialist_SNILS><MO_OID>{clinic}</MO_OID>"
+    async def free_times(self, clinic: str = CLINIC, doctor: str = DOCTOR, **options: Any) -> list[str]:
+        fields = f"<Specialist_SNILS>{doctor}</Specialist_SNILS><MO_OID>{clinic}</MO_OID>"
         return (await self.call("GetScheduleInfo", fields, **options)).all("Slot_Id")
 
     async def book(self, slot: str, clinic: str = CLINIC, **options: Any) -> HubResponse:
@@ -172,8 +175,13 @@ def connect_hub(
     metrics: Metrics | None = None,
 ) -> HubCalls:
     """Create the booking endpoint for `env` and return a client for it."""
-    settings = settings or FerSettings(answer_within=within)
-    directory = Directory(env.context, load_posts(kinds), attached_only=settings.attached_only)
+    settings = settings or FerSettings(answer_within=within, one_visit_per_position=False)
+    directory = Directory(
+        env.context,
+        load_posts(kinds),
+        attached_only=settings.attached_only,
+        one_per_position=settings.one_visit_per_position,
+    )
     bookings = BookingHandler(
         env.context, env.database, directory, env.engine.deliverers[Side.EMIAS], env.engine.wakeup
     )
@@ -205,12 +213,13 @@ async def booking_env(
     within: float = 5.0,
     hours: int = 6,
     line: Any = None,
+    one_per_position: bool = False,
     **options: Any,
 ) -> AsyncIterator[tuple[MemoryEnv, HubCalls]]:
     """Create a medmost that books through КУ ФЭР. EMIAS has a clinic, a doctor, free slots and two patients.
 
     To simulate a restart, pass the `systems` of a previous environment. `line` replaces the stub that
-    receives status updates.
+    receives status updates. A patient can book the doctor several times unless `one_per_position` is set.
     """
     line = line or FakeHubClient()
     channels = dict[str, FerChannel]()
@@ -232,7 +241,9 @@ async def booking_env(
         if systems is None:
             open_clinic(env, clock, hours)
             await env.synchronize()
-        hub = connect_hub(env, line, within)
+        hub = connect_hub(
+            env, line, settings=FerSettings(answer_within=within, one_visit_per_position=one_per_position)
+        )
         yield env, hub
         await hub.close()
 
@@ -254,3 +265,30 @@ def visits(env: MemoryEnv) -> list[dict[str, Any]]:
 async def at_gosuslugi(env: MemoryEnv, booking: str) -> Observation | None:
     """Return the visit as Gosuslugi reports it to the citizen."""
     return await env.engine.systems[Side.GOSUSLUGI].read("visit", booking)
+
+
+@asynccontextmanager
+async def fhir_booking_env(folder: Path, clinic: FhirClinic) -> AsyncIterator[tuple[MemoryEnv, HubCalls]]:
+    """Create a medmost that books at a FHIR server. Its patient has no link, and the hub has identified her."""
+    line = FakeHubClient()
+    channels = dict[str, FerChannel]()
+    systems = {
+        Side.GOSUSLUGI: ChannelRouter(both_systems()[Side.GOSUSLUGI], channels),
+        Side.EMIAS: clinic.system,
+    }
+    options = {"compiled": MAPPINGS, "channels": CHANNELS, "booking_enabled": True}
+    clock = ManualClock()
+    clock.at = datetime(2030, 3, 1, tzinfo=UTC).timestamp()  # before the Slots of `fhir_offices`
+    async with memory_env(folder, systems=systems, clock=clock, **options) as env:
+        clinic.system.use_state(FhirState(env.database, env.context, DictionaryCache(), samples=True))
+        local_records = LocalRecords(env.database, env.context.cipher)
+        places = Places(env.context, env.database, clinic.system)
+        channel = FerChannel(local_records, line, _read_fields, env.context.clock.now, places)  # type: ignore[arg-type]  # tests are untyped
+        channels.update(dict.fromkeys(CHANNELS, channel))
+        await env.synchronize()
+        hub = connect_hub(env, line, settings=FerSettings(answer_within=20))
+        card = await clinic.fields("policy", "p")
+        names = {"Last_Name": card["last_name"], "First_Name": card["first_name"]}
+        await hub.identify(card["policy_number"], Birth_Date=card["birth_date"], **names)
+        yield env, hub
+        await hub.close()

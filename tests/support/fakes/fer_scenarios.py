@@ -1,7 +1,8 @@
 """Randomized booking scenarios with faults.
 
 In the end, every confirmed booking must exist, no rejected booking may exist, and no slot may have two
-patients. The hub books, retries, disconnects and cancels. EMIAS is slow, loses requests and responses, or is
+patients. No patient may have overlapping visits or, on odd days, two visits to one position.
+  The hub books, retries, disconnects and cancels. EMIAS is slow, loses requests and responses, or is
 unavailable. Processes crash during requests, while polling and delivery continue in the background.
 
 To run more scenarios, use `make simulate-bookings ARGS="--days 500 --seed N"`. With `--workers 300`,
@@ -19,6 +20,7 @@ from collections.abc import AsyncIterator, Callable
 from contextlib import AsyncExitStack, asynccontextmanager
 from dataclasses import dataclass, field
 from datetime import datetime
+from itertools import combinations
 from pathlib import Path
 from typing import Any
 
@@ -27,12 +29,16 @@ import structlog
 from medmost.domain.record import Side
 from medmost.store.database import Database
 from support.e2e import hub_workers
-from support.fakes.fer_hub import HubCalls, HubResponse, booking_env, record
+from support.fakes.fer_hub import CLINIC, HubCalls, HubResponse, at, booking_env, record
 from support.fakes.fer_schema import slot_start
 from support.memory.app import ManualClock, MemoryEnv
 
 PATIENTS = [f"775641083420{number:04d}" for number in range(6)]
 HOURS = 24
+SURGEON = "11223344595"
+SURGEON_HOURS = 6
+"""The surgeon's slots start half an hour after the therapist's first ones, so each overlaps two of them."""
+CLASHES = ("APPOINT_PATIENT_REGISTERED_SPECIALIST", "APPOINT_PATIENT_REGISTERED_OTHER_SPECIALIST")
 WITHIN = 2.0
 ROUNDS = (100, 30, 30, 30, 30, 30)
 """Concurrent calls per round. Later rounds run only if the machine was too busy to confirm a booking."""
@@ -47,6 +53,9 @@ class ScenarioResult:
     # The last outcome that the hub received, by patient and slot.
     outcomes: dict[tuple[str, str], str] = field(default_factory=dict)
     bookings: dict[tuple[str, str], str] = field(default_factory=dict)
+    # The patients who may have had a visit, because they have asked for it, with the slots.
+    attempts: set[tuple[str, str]] = field(default_factory=set)
+    one_per_position: bool = True
     history: list[str] = field(default_factory=list)
     killed: int = 0
     errors: list[str] = field(default_factory=list)
@@ -54,18 +63,19 @@ class ScenarioResult:
 
 @asynccontextmanager
 async def medmosts(
-    clock: ManualClock, open_databases: Callable[[], AsyncIterator[Database]] | None
+    clock: ManualClock, open_databases: Callable[[], AsyncIterator[Database]] | None, one_per_position: bool
 ) -> AsyncIterator[Any]:
     """Yield one medmost on SQLite, or one for each database connection. All use the same systems."""
     async with AsyncExitStack() as stack:
         folder = Path(stack.enter_context(tempfile.TemporaryDirectory()))
         if open_databases is None:
-            yield [await stack.enter_async_context(booking_env(folder, clock, within=WITHIN, hours=HOURS))]
+            env = booking_env(folder, clock, within=WITHIN, hours=HOURS, one_per_position=one_per_position)
+            yield [await stack.enter_async_context(env)]
             return
         instances: list[tuple[MemoryEnv, HubCalls]] = []
         async for database in open_databases():
             systems = instances[0][0].systems if instances else None
-            options = {"database": database, "writer": database.writer}
+            options = {"database": database, "writer": database.writer, "one_per_position": one_per_position}
             instances.append(
                 await stack.enter_async_context(
                     booking_env(folder, clock, systems, 4 * WITHIN, HOURS, **options)
@@ -78,12 +88,13 @@ async def run_scenario(seed: int, open_databases: OpenDatabases | None = None) -
     """Run one scenario. `open_databases` yields a connection to a shared database for each medmost."""
     rng = random.Random(seed)
     clock = ManualClock()
-    day = ScenarioResult()
-    async with medmosts(clock, open_databases) as instances:
+    day = ScenarioResult(one_per_position=bool(seed % 2))
+    async with medmosts(clock, open_databases, day.one_per_position) as instances:
         env: MemoryEnv = instances[0][0]
         for number, person in enumerate(PATIENTS):
             name = "Ан" + "абвгде"[number]
             env.emias.put("policy", record("policy", policy_number=person, snils=None, last_name=name))
+        _add_surgeon(env, clock)
         await env.synchronize()
         emias = _Emias(env, rng)
         stop = asyncio.Event()
@@ -92,6 +103,7 @@ async def run_scenario(seed: int, open_databases: OpenDatabases | None = None) -
             for _, hub in instances:
                 await hub.identify(person, session=person, Last_Name="Ан" + "абвгде"[number])
         slots = await instances[0][1].free_times(session=PATIENTS[0])
+        slots += await instances[0][1].free_times(doctor=SURGEON, session=PATIENTS[0])
         busy: set[tuple[str, str]] = set()
         for calls in ROUNDS:
             await asyncio.gather(*(_citizen(day, instances, emias, rng, slots, busy) for _ in range(calls)))
@@ -115,6 +127,23 @@ async def run_scenario(seed: int, open_databases: OpenDatabases | None = None) -
             f"states {states}" for states in [await env.states("visit")] if set(states) - {"level"}
         ]
     return day
+
+
+def _add_surgeon(env: MemoryEnv, clock: ManualClock) -> None:
+    schedule = {"schedule_id": "surgeon", "doctor_snils": SURGEON, "speciality_code": "3"}
+    env.emias.put(
+        "schedule", record("schedule", organization_oid=CLINIC, from_date=None, to_date=None, **schedule)
+    )
+    for hour in range(SURGEON_HOURS):
+        times = {"starts_at": at(clock, 24.5 + hour), "ends_at": at(clock, 25.5 + hour)}
+        env.emias.put("slot", record("slot", schedule_id="surgeon", **times))
+
+
+def _clash(day: ScenarioResult, first: int, second: int) -> str | None:
+    """Return the hub's code if one patient must not have visits at both times. A time identifies its doctor."""
+    if day.one_per_position and (first - second) % 3600 == 0:
+        return CLASHES[0]
+    return CLASHES[1] if abs(first - second) < 3600 else None
 
 
 class _Emias:
@@ -194,6 +223,7 @@ async def _book(
 
     Return the outcome ("yes", "no", or "nothing" after a crash) and the booking ID or error code.
     """
+    day.attempts.add((patient, slot))
     disconnected = asyncio.Event()
     timeout_seconds = rng.choice([None] * 8 + [0.0, 0.005, 0.03])
     call = asyncio.create_task(hub.book(slot, session=patient, gone=disconnected))
@@ -209,6 +239,9 @@ async def _book(
     response = await _wait_for_response(call)
     if response is None:
         return "nothing", ""
+    others = (slot_start(other) for person, other in day.attempts if person == patient and other != slot)
+    if response.code in CLASHES and response.code not in (_clash(day, slot_start(slot), at) for at in others):
+        day.errors.append(f"{patient[-1]} {slot[-6:]} rejected as {response.code} without such a visit")
     return ("yes", response.booking) if response.code == "SUCCESS" else ("no", response.code)
 
 
@@ -266,6 +299,9 @@ def _check_invariants(day: ScenarioResult, envs: list[MemoryEnv], slots: list[st
                 day.errors.append(f"{patient[-1]} {slot[-6:]} not cancelled: booked {booked}, ended {ended}")
         elif booked > 1 or (outcome != "nothing" and booked != (outcome == "yes")):
             day.errors.append(f"{patient[-1]} {slot[-6:]} reported as {outcome}: booked {booked}")
+    for (patient, first), (other, second) in combinations(+bookings, 2):
+        if patient == other and (code := _clash(day, first, second)):
+            day.errors.append(f"{patient[-1]} has two visits despite {code}")
     for slot in slots:
         patients = sum(number for (_, at), number in bookings.items() if at == slot_start(slot))
         if patients > 1:

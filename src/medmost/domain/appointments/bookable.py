@@ -1,10 +1,11 @@
 """Decide whether a time can be booked, and why not (rule: offered-is-bookable).
 
 Offers, bookings and moves call `find_obstacle` on every channel. Self-booking and the limits by age, sex and
-attachment concern the person who books, so they are no part of this decision.
+attachment concern the person who books, so they are no part of this decision. `find_clash` compares a booking
+through the hub with the patient's other visits.
 """
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from datetime import date, datetime
 from typing import Final, NamedTuple
 
@@ -59,6 +60,32 @@ def find_obstacle(terms: Terms, day: date) -> Obstacle | None:
     if any(period.holds(text) for period in terms.closed_periods):
         return Obstacle.NO_RECEPTION
     return Obstacle.AFTER_HORIZON if terms.last_day and terms.last_day < text else None
+
+
+class Clash(FastStrEnum):
+    """The reason why a patient's other visit prevents a booking."""
+
+    SAME_POSITION = "same_position"
+    OVERLAP = "overlap"
+
+
+class Visit(NamedTuple):
+    """A visit that is neither canceled nor over. `position` includes the clinic, and is empty if unknown."""
+
+    start: float
+    end: float
+    position: str = ""
+
+
+def find_clash(booking: Visit, others: Sequence[Visit], now: float) -> Clash | None:
+    """Return why a patient who has the visits `others` cannot make a booking, or None if they can."""
+    if booking.position and any(other.position == booking.position and other.start > now for other in others):
+        return Clash.SAME_POSITION
+    overlaps = (
+        other.start == booking.start or (other.start < booking.end and booking.start < other.end)
+        for other in others
+    )
+    return Clash.OVERLAP if any(overlaps) else None
 
 
 def day_at(timestamp: float) -> date:

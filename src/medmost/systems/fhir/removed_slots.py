@@ -196,6 +196,12 @@ class RemovedSlots:
         stored = await self._targets(_as_references(names), "Slot")
         return bool(names - {_reference_to(slot) for slot in stored if slot.get("status") != RETRACTED})
 
+    async def visits_of(self, cards: Sequence[str], since: datetime) -> list[Doc]:
+        """Return the Appointments of these Patients that start at `since` or later."""
+        patients = {f"Patient/{id_}" for id_ in cards}
+        found = await self._referrers("Appointment", "patient", patients, [("date", f"ge{_utc(since)}")])
+        return [visit for visit in found if (instant(visit.get("start")) or since) > since]
+
     async def _past_doctors(self, slot: Doc) -> set[str]:
         """Return the references to everybody who has had a Slot's Schedule, in person or in a role."""
         actors = await self._read_log.doctors_of(self._references(slot, "Schedule"))

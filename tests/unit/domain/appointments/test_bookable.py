@@ -6,9 +6,12 @@ import pytest
 
 from medmost.domain.appointments import answers
 from medmost.domain.appointments.bookable import (
+    Clash,
     Obstacle,
     Period,
+    Visit,
     day_at,
+    find_clash,
     find_obstacle,
     format_periods,
     is_routine_change,
@@ -68,3 +71,17 @@ def test_booking_ends_with_a_released_sentence_and_a_note_with_the_reason(obstac
     assert answers.for_rejection(obstacle.value, is_booking=False).ru in note
     assert answers.without_notes(f"Код 12 {note}") == "Код 12"
     assert answers.booking_note("slot_taken") is None
+
+
+@pytest.mark.parametrize(
+    ("other", "expected"),
+    [
+        (Visit(50, 60, "a"), Clash.SAME_POSITION),
+        (Visit(0, 5, "a"), None),  # it has started
+        (Visit(15, 25, "b"), Clash.OVERLAP),
+        (Visit(10, 10), Clash.OVERLAP),
+        (Visit(20, 30), None),
+    ],
+)
+def test_patients_other_visit_prevents_a_booking(other: Visit, expected: Clash | None) -> None:
+    assert find_clash(Visit(10, 20, "a"), [other], now=1) == expected

@@ -9,6 +9,7 @@ state because it responded late or a request was lost, the merge reconciles it l
 import asyncio
 import time
 from collections.abc import Callable
+from functools import partial
 from typing import Any, Final, Literal
 from uuid import uuid4
 
@@ -25,6 +26,7 @@ from medmost.features.federal.booking.admission import Admission
 from medmost.features.federal.booking.citizen_visits import VISIT, CitizenVisits
 from medmost.features.federal.booking.connections import Turn
 from medmost.features.federal.booking.directory import Directory
+from medmost.features.federal.booking.own_visits import OwnVisits, clash_of
 from medmost.mapping.drift.lost_values import mapped_paths
 from medmost.queue.embedded import Wakeup
 from medmost.store import settings
@@ -64,7 +66,16 @@ SLOT_FIELDS: Final = ("schedule_id", "starts_at")
 SOURCE_KINDS: Final = (POLICY, "organization", "schedule", "slot")
 """The kinds from which a visit is built. Their records must all be read with the current mappings."""
 ReplyCode = Literal[
-    "done", "slot_taken", "time_passed", "refused", "not_cancelled", "later", "busy", "not_found"
+    "done",
+    "slot_taken",
+    "time_passed",
+    "refused",
+    "not_cancelled",
+    "later",
+    "busy",
+    "not_found",
+    "same_position",
+    "overlap",
 ]
 
 
@@ -125,6 +136,7 @@ class BookingHandler:
         self.admission = Admission(connections)
         self._connections = self.admission.connections
         self._visits = CitizenVisits(context)
+        self._own_visits = OwnVisits(context, database, directory)
         self._tasks: set[asyncio.Task[None]] = set()
         self._outcomes: dict[int, asyncio.Future[CallOutcome | None]] = {}  # None if storing failed
 
@@ -208,9 +220,9 @@ class BookingHandler:
         policy_row = self._context.load_pairs(tx, [policy]).get(policy)
         schedule_fields = self._directory.schedule(tx, schedule)
         person = identifying_fields(policy_row.pair) if policy_row is not None else None
-        if schedule_fields is None or person is None:
+        if schedule_fields is None or policy_row is None or person is None:
             return BookingReply("not_found")
-        if policy_row is not None and not self._directory.may_serve(tx, policy_row):
+        if not self._directory.may_serve(tx, policy_row):
             return BookingReply("later")
         slot = availability.slot_at(tx, schedule, at)
         fields = self._visits.visit(tx, person, schedule_fields, at, slot)
@@ -225,12 +237,20 @@ class BookingHandler:
             return BookingReply("not_found")
         if slot is None:
             return BookingReply("slot_taken")
+        stored = self._own_visits.stored(tx, policy_row, fields)
+        if stored.clash is not None:
+            return BookingReply(stored.clash.value)
         if not may_send:
             return BookingReply("busy")
         ref = str(uuid4())
         self._visits.show(tx, ref, fields)
         pair = refs.pair_id_for(tx, VISIT, Side.GOSUSLUGI.value, ref)
-        return BookingReply("later") if pair is None else self._start_call(tx, hub, pair, "book", ref)
+        if pair is None:
+            return BookingReply("later")
+        call = self._start_call(tx, hub, pair, "book", ref)
+        if call.request is not None:
+            call.request.before_create = partial(self._own_visits.check_clinic, fields, stored)
+        return call
 
     def _start_cancellation(
         self, tx: Transaction, hub: IncomingCall, booking: str, reason: str
@@ -328,6 +348,8 @@ class BookingHandler:
             return BookingReply("done", call.ref)
         if outcome is CallOutcome.TAKEN:
             return BookingReply("slot_taken")
+        if outcome is CallOutcome.SAME_POSITION or outcome is CallOutcome.OVERLAP:
+            return BookingReply(outcome.value)
         if outcome is CallOutcome.REFUSED:
             return BookingReply("refused" if call.action == "book" else "not_cancelled")
         return BookingReply("later")
@@ -521,4 +543,6 @@ def _failure_outcome(result: Outcome | None) -> CallOutcome:
     """Return the outcome of a failed call, which is used in statistics and in the citizen's message."""
     if result is None or not isinstance(result.error, Refused):
         return CallOutcome.LATE
+    if clash := clash_of(result.error):
+        return CallOutcome(clash.value)
     return CallOutcome.TAKEN if result.error.means == "slot_taken" else CallOutcome.REFUSED

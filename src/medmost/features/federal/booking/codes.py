@@ -5,6 +5,7 @@ from typing import Final, Literal, get_args
 
 import msgspec
 
+from medmost.domain.appointments.bookable import Clash
 from medmost.systems.code_tables import read_codes
 from medmost.systems.template_directory import own_file
 
@@ -16,6 +17,8 @@ Reason = Literal[
     "no_time",
     "slot_taken",
     "time_passed",
+    "same_position",
+    "overlap",
     "refused",
     "not_cancelled",
     "unknown_booking",
@@ -26,6 +29,8 @@ Reason = Literal[
 """The reasons for rejecting a request from the hub."""
 _FALLBACKS: Final = {
     "time_passed": "slot_taken",
+    "same_position": "refused",
+    "overlap": "refused",
     "too_many_attempts": "later",
     "busy": "later",
     "unknown_booking": "not_found",
@@ -68,7 +73,9 @@ def load_codes(own: Path | None = None) -> Codes:
             has_own_code = rejections[reason][0] != code
             if has_own_code and reason != "slot_taken":  # every release has overridden this reason's code
                 overrides.pop(reason, None)
-    booking_statuses = rejections | overrides
+    built_in = read_codes("fer-booking-status.csv", columns, None, error_code)
+    # An installation's table may be older than these reasons.
+    booking_statuses = rejections | {clash.value: built_in[clash] for clash in Clash} | overrides
     return Codes(
         {status: code for status, (code,) in statuses.items()},
         {reason: HubError(*row) for reason, row in rejections.items()},

@@ -29,7 +29,10 @@ class BookingRunner:
         deliverer = app.engine.deliverers[Side.EMIAS]
         templates_dir = config_dir / TEMPLATES_DIR
         self.directory = Directory(
-            app.context, load_posts(config_dir / "kinds"), attached_only=self.settings.attached_only
+            app.context,
+            load_posts(config_dir / "kinds"),
+            attached_only=self.settings.attached_only,
+            one_per_position=self.settings.one_visit_per_position,
         )
         self.bookings = BookingHandler(
             app.context,

@@ -28,6 +28,7 @@ COLUMNS: Final = {
     "task_note_patient": ("patient_index",),
     "known_snils": ("snils_index",),
     "number_assignment": ("patient_index", "holder_index"),
+    "upcoming_appointment": ("schedule_index",),
     "number_history": ("patient_index",),
 }
 """The columns that contain blind indexes. Each needs a database index."""

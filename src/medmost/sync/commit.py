@@ -13,6 +13,7 @@ from medmost.sync.identity import erased, history
 from medmost.sync.identity.history import Changes
 from medmost.sync.identity.link_review import LinkReview, load_active
 from medmost.sync.identity.policy_matching import match_policies
+from medmost.sync.pairs.appointments.absent_doctors import track_absences
 from medmost.sync.pairs.appointments.slot_copies import recheck_affected_slots
 from medmost.sync.pairs.consents.authorization import Access, authorize
 from medmost.sync.pairs.context import Context
@@ -44,6 +45,7 @@ def finish(work: UnitOfWork, **entry: object) -> None:
     new_numbers = _new_numbers(rows)
     has_new_versions = bool(work.received) or any(map(work.has_new_version, rows))
     _save(work, **entry)
+    track_absences(work, rows)  # before `terms_at_load` is updated
     recheck_affected_slots(work, rows)
     changes = _changed_policies(work, [row for row in rows if row.patient_index])
     _review_identities(work, rows, changes, new_numbers)

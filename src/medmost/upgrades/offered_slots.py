@@ -12,15 +12,18 @@ from medmost.domain.reads.read_purposes import READ
 from medmost.domain.record import Reading, Side
 from medmost.mapping.time_zones import is_other_zone
 from medmost.store.records import pairs
+from medmost.store.records.appointments import upcoming
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.commit import finish
+from medmost.sync.pairs.appointments.absent_doctors import track_absences
 from medmost.sync.pairs.appointments.availability import index_batch, index_offers
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.planning import plan_pair
 from medmost.sync.pairs.remap import remap_pair
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
+from medmost.sync.pairs.working_set import WorkingSet
 from medmost.systems.fhir.normalize.directory import is_set_aside
 
 BATCH_SIZE: Final = 200
@@ -29,6 +32,14 @@ _SLOT: Final = "slot"
 
 def index_schedules(tx: Transaction, context: Context, after: int) -> int | None:
     return index_batch(tx, context.cipher, SCHEDULE, after)
+
+
+def index_bookings(tx: Transaction, context: Context, after: int) -> int | None:
+    """Index the upcoming bookings by schedule, which releases up to 0.12.0 did not do."""
+    ids = upcoming.page(tx, after, BATCH_SIZE)
+    work = WorkingSet(tx, context)
+    track_absences(work, work.open_pairs(ids))
+    return ids[-1] if len(ids) == BATCH_SIZE else None
 
 
 def hold_other_zones(tx: Transaction, context: Context, after: int) -> int | None:

@@ -71,6 +71,7 @@ STEPS: Final = (
     Step(clinics.POSITION_SETTING, indexes.index_owning_clinics),
     Step("upgrade.offered_slots", offered_slots.close),
     Step("upgrade.other_zones", offered_slots.hold_other_zones),
+    Step("upgrade.booked_schedules", offered_slots.index_bookings),
 )
 """The steps that delay the start run first, and then the others, each group in this order."""
 

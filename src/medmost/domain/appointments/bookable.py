@@ -19,7 +19,10 @@ SLOT: Final = "slot"
 CLOSABLE_KINDS: Final = (ORGANIZATION, SCHEDULE)
 """The kinds whose records can close a slot. Verification counts them as recent until they end."""
 CLOSED_PERIODS: Final = "closed_periods"
-"""The field of a schedule with the days on which its doctor, room or service does not work."""
+"""The field of a schedule with the periods in which its doctor, room or service does not work.
+
+Each is written as `SINCE/UNTIL`. The doctor's leave or departure is also listed as `SINCE..UNTIL`.
+"""
 _HORIZON: Final = ("from_date", "to_date")
 
 
@@ -35,13 +38,16 @@ OBSTACLE_CODES: Final = frozenset(obstacle.value for obstacle in Obstacle)
 
 
 class Period(NamedTuple):
-    """The days from `since` up to but excluding `until`, as ISO dates. An empty string sets no limit."""
+    """The time from `since` up to but excluding `until`. An empty string sets no limit.
+
+    A limit is an ISO date, which stands for its midnight, or an ISO time in Moscow without an offset.
+    """
 
     since: str = ""
     until: str = ""
 
-    def holds(self, day: str) -> bool:
-        return self.since <= day and (not self.until or day < self.until)
+    def holds(self, moment: str) -> bool:
+        return self.since <= moment and (not self.until or moment < self.until)
 
 
 class Terms(NamedTuple):
@@ -52,14 +58,14 @@ class Terms(NamedTuple):
     last_day: str = ""
 
 
-def find_obstacle(terms: Terms, day: date) -> Obstacle | None:
-    """Return the reason why a visit on this day cannot be booked, or None if it can."""
-    text = day.isoformat()
+def find_obstacle(terms: Terms, start: date) -> Obstacle | None:
+    """Return the reason why a visit that starts at this `local_time` cannot be booked, or None if it can."""
+    text = start.isoformat()
     if terms.is_clinic_closed:
         return Obstacle.CLINIC_CLOSED
     if any(period.holds(text) for period in terms.closed_periods):
         return Obstacle.NO_RECEPTION
-    return Obstacle.AFTER_HORIZON if terms.last_day and terms.last_day < text else None
+    return Obstacle.AFTER_HORIZON if terms.last_day and terms.last_day < text.partition("T")[0] else None
 
 
 class Clash(FastStrEnum):
@@ -93,6 +99,17 @@ def day_at(timestamp: float) -> date:
     return datetime.fromtimestamp(timestamp, MOSCOW).date()
 
 
+def local_time(timestamp: float) -> datetime:
+    """Return the Moscow time of a Unix time, without an offset."""
+    return datetime.fromtimestamp(timestamp, MOSCOW).replace(tzinfo=None)
+
+
+def absences_of(schedule: Fields) -> list[Period]:
+    """Return the periods in which a schedule's doctor is on leave or has left."""
+    periods = (text.partition("..") for text in str(schedule.get(CLOSED_PERIODS) or "").split())
+    return [Period(since, until) for since, dots, until in periods if dots]
+
+
 def terms_of(schedule: Fields, *, is_clinic_closed: bool = False) -> Terms:
     periods = (text.partition("/") for text in str(schedule.get(CLOSED_PERIODS) or "").split())
     return Terms(
@@ -102,9 +119,9 @@ def terms_of(schedule: Fields, *, is_clinic_closed: bool = False) -> Terms:
     )
 
 
-def format_periods(periods: Iterable[Period]) -> str:
+def format_periods(periods: Iterable[Period], absences: Iterable[Period] = ()) -> str:
     """Return the value of `CLOSED_PERIODS`."""
-    return " ".join(f"{period.since}/{period.until}" for period in periods)
+    return " ".join([*map("/".join, periods), *map("..".join, absences)])
 
 
 def is_routine_change(kind: str, before: Fields, after: Fields) -> bool:

@@ -1,8 +1,8 @@
 """The indexes for verification. They contain no patient identifiers."""
 
-from sqlalchemy import Column, Float, Index, String, Table
+from sqlalchemy import Column, Float, Index, LargeBinary, String, Table
 
-from medmost.store.schema.columns import INT64, metadata
+from medmost.store.schema.columns import INT64, metadata, where
 
 pair_suspicion = Table(
     "pair_suspicion",  # see store.records.indexes.suspicions
@@ -21,7 +21,11 @@ upcoming_appointment = Table(
     Column("pair", INT64, primary_key=True, autoincrement=False),
     Column("kind", String, nullable=False),
     Column("day", INT64, nullable=False),
+    Column("schedule_index", LargeBinary),  # blind index of the schedule of a booking from Gosuslugi
+    Column("absent_since", Float),  # when its doctor was found to be on leave or to have left
     Index("upcoming_appointment_day", "day"),
+    Index("upcoming_appointment_schedule", "schedule_index"),
+    Index("upcoming_appointment_absent", "pair", **where("absent_since is not null")),
 )
 
 result_reread = Table(

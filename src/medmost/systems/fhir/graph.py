@@ -128,6 +128,12 @@ class Graph:
             found = next(iter(self.lookup(query._replace(by="flag"))), None) if query else None
         return found or {"resourceType": type_}
 
+    def flag_roles(self, person: Doc) -> list[Doc]:
+        """Return the PractitionerRoles of a stored Practitioner, or none if they cannot be read."""
+        query = Lookup("reference", "PractitionerRole", f"Practitioner/{person.get('id')}", "practitioner")
+        is_stored = "lastUpdated" in element(person, "meta")
+        return self.lookup(query) if is_stored and query not in self.failed else []
+
     def resolve_last(self, reference: Doc, container: Doc, type_: str) -> Doc:
         """Return a Slot or a Schedule even if it was deleted. The result is empty if it is unknown."""
         misses = self._misses

@@ -95,10 +95,7 @@ class ReadLog:
 
     async def add_slots(self, slots: Collection[LoggedSlot]) -> None:
         """Record each Slot with its Schedule, its start and whether it is busy."""
-        rows: dict[tuple[str, str], float] = {}
-        for slot in slots:
-            keys = (f"{slot.schedule}|{_hour(slot.start)}", _start_key(slot.schedule, slot.start))
-            rows |= {(key, slot.name): slot.expires_at for key in keys}
+        rows = {(f"{slot.schedule}|{_hour(slot.start)}", slot.name): slot.expires_at for slot in slots}
         statuses = {_busy_key(slot.name, slot.start): slot for slot in slots}
         await self._add_expiring(
             rows | {(key, key): slot.expires_at for key, slot in statuses.items() if slot.is_busy}
@@ -115,9 +112,6 @@ class ReadLog:
         """Return the Slots that start in a period, which is extended to whole hours."""
         hours = range(_hour(since), _hour(end) + 1)
         return await self._owners([f"{schedule}|{hour}" for schedule in schedules for hour in hours])
-
-    async def slots_at(self, schedules: Collection[str], start: datetime) -> set[str]:
-        return await self._owners([_start_key(schedule, start) for schedule in schedules])
 
     async def busy_at(self, slots: Collection[str], start: datetime) -> set[str]:
         """Return those of the Slots that begin at `start` and were last recorded as busy."""
@@ -187,10 +181,6 @@ def whole_hours(since: datetime, end: datetime) -> tuple[datetime, datetime]:
     """Return the period that `ReadLog.slots_in` covers, with an exclusive end."""
     first, last = (datetime.fromtimestamp(hour * 3600, UTC) for hour in (_hour(since), _hour(end) + 1))
     return first, last
-
-
-def _start_key(schedule: str, start: datetime) -> str:
-    return f"{schedule}|at:{int(start.timestamp())}"
 
 
 def _busy_key(slot: str, start: datetime) -> str:

@@ -10,7 +10,7 @@ from urllib.parse import urlencode
 
 import structlog
 
-from medmost.domain.appointments.bookable import Obstacle, Terms, day_at, find_obstacle
+from medmost.domain.appointments.bookable import Obstacle, Terms, day_at, find_obstacle, local_time
 from medmost.domain.appointments.slot_log import MAX_VISIT
 from medmost.domain.errors import MedmostError
 from medmost.domain.record import Doc
@@ -59,14 +59,26 @@ class RemovedSlots:
         self._read_log = read_log
         self._until = until
         self._fetched = fetched
+        self._roles_by_person: dict[str, list[Doc]] = {}
         self._missing = defaultdict[str, set[str]](set)  # the IDs that a search has not found, by type
 
     async def obstacles(self, schedules: set[str], start: datetime) -> dict[str, Obstacle | None]:
         """Return why a time cannot be booked in each existing one of these Schedules, by reference."""
         found = await self._targets(_as_references(schedules), "Schedule")
         await self._load_actors([schedule for schedule in found if schedule.get("active") is not False])
-        day = day_at(start.timestamp())
-        return {_reference_to(schedule): find_obstacle(self._terms(schedule), day) for schedule in found}
+        await self._roles(self._references(found, "Practitioner"))
+        moment = local_time(start.timestamp())
+        return {_reference_to(schedule): find_obstacle(self._terms(schedule), moment) for schedule in found}
+
+    async def _roles(self, people: set[str]) -> list[Doc]:
+        """Return the PractitionerRoles of Practitioners. Each person's are searched for only once."""
+        new = people - self._roles_by_person.keys()
+        found = await self._referrers("PractitionerRole", "practitioner", new)
+        for person in new:
+            self._roles_by_person[person] = [
+                role for role in found if person in self._references(role, "Practitioner")
+            ]
+        return [role for person in people for role in self._roles_by_person[person]]
 
     def _terms(self, schedule: Doc) -> Terms:
         resolve = partial(self._resolve, container=schedule)
@@ -76,7 +88,9 @@ class RemovedSlots:
         is_closed = owner.get("active") is False and self._oid(room) in ("", self._oid(owner))
         return Terms(
             is_clinic_closed=is_closed,
-            closed_periods=closed_periods(schedule, resolve),
+            closed_periods=closed_periods(
+                schedule, resolve, lambda person: self._roles_by_person.get(_reference_to(person), [])
+            ),
             last_day=last_day_of(schedule.get("planningHorizon")),
         )
 
@@ -96,7 +110,7 @@ class RemovedSlots:
         return ""
 
     async def exclude_from(self, slots: list[Doc]) -> list[Doc]:
-        """Return the Slots that are neither retracted nor closed on their day. A horizon removes no Slot."""
+        """Return the Slots that are neither retracted nor closed at their time. A horizon removes no Slot."""
         schedules = await self._targets(slots, "Schedule")
         await self._load_actors([schedule for schedule in schedules if schedule.get("active") is not False])
         terms = {
@@ -104,9 +118,10 @@ class RemovedSlots:
         }
 
         def is_closed(slot: Doc) -> bool:
-            day = day_at((instant(slot.get("start")) or self._client.server_time.now()).timestamp())
+            start = local_time((instant(slot.get("start")) or self._client.server_time.now()).timestamp())
             return any(
-                find_obstacle(terms[name], day) for name in terms.keys() & self._references(slot, "Schedule")
+                find_obstacle(terms[name], start)
+                for name in terms.keys() & self._references(slot, "Schedule")
             )
 
         return [slot for slot in slots if slot.get("status") != RETRACTED and not is_closed(slot)]
@@ -157,7 +172,7 @@ class RemovedSlots:
         return next(chain(contained, identified), {"resourceType": reference.get("type")})
 
     async def is_occupied(self, slot: Doc, booking: Doc, is_rival: Callable[[Doc], bool]) -> bool:
-        """Return whether a booking of `slot` overlaps a visit to the same doctor whose Slot was removed."""
+        """Return whether a booking of `slot` overlaps a visit to the same doctor that has no valid Slot."""
         start = instant(slot.get("start"))
         end = instant(booking.get("end") or slot.get("end"))
         if start is None or end is None:
@@ -174,25 +189,18 @@ class RemovedSlots:
         visits += await self._targets(_as_references(recorded), "Appointment")
         rivals = [visit for visit in visits if is_rival(visit) and _overlaps(visit, start, end)]
         own = [visit for visit in rivals if await self._is_with(visit, doctors, slot, others)]
-        # Staff may have marked the removed Slot as busy without referring to it in the visit.
         unreferenced = [visit for visit in own if not visit.get("slot")]
-        if unreferenced and await self._has_removed_slot(unreferenced, others, start):
+        if unreferenced and await self._occupy(unreferenced, others, start):
             return True
         used = [visit.get("slot") for visit in own]
         valid = await self.exclude_from(await self._targets(used, "Slot"))
         return bool(self._references(used, "Slot") - set(map(_reference_to, valid)))
 
-    async def _has_removed_slot(self, visits: list[Doc], other_slots: set[str], start: datetime) -> bool:
-        """Return whether visits that name no Slot may have used one at `start` that is deleted or retracted.
-
-        For a stay, that Slot must have been busy. For a consultation, its status does not matter,
-        because staff can close a Slot before they delete it.
-        """
-        if all(map(_may_be_stay, visits)):
-            names = await self._read_log.busy_at(other_slots, start)
-        else:
-            schedules = {schedule for __, schedule in await self._read_log.schedules_with(other_slots)}
-            names = other_slots & await self._read_log.slots_at(schedules, start)
+    async def _occupy(self, visits: list[Doc], other_slots: set[str], start: datetime) -> bool:
+        """Return whether visits that name no Slot occupy `start`. A stay does only if a removed Slot was busy."""
+        if not all(map(_may_be_stay, visits)):
+            return True
+        names = await self._read_log.busy_at(other_slots, start)
         stored = await self._targets(_as_references(names), "Slot")
         return bool(names - {_reference_to(slot) for slot in stored if slot.get("status") != RETRACTED})
 
@@ -238,7 +246,7 @@ class RemovedSlots:
         actors = [schedule.get("actor") for schedule in await self._targets(slot, "Schedule")]
         actors.append(booking.get("participant"))
         people = await self._people(actors)
-        roles = await self._referrers("PractitionerRole", "practitioner", people)
+        roles = await self._roles(people)
         return self._references(actors, *DOCTOR_TYPES) | people | set(map(_reference_to, roles))
 
     async def _other_slots(self, slot: Doc, doctors: set[str], since: datetime, end: datetime) -> set[str]:

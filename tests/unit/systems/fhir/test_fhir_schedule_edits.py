@@ -240,7 +240,7 @@ async def test_visit_that_no_search_finds_keeps_its_time_until_it_is_canceled(
         await clinic.create("visit", BOOKING | place(1, "09:00"))
 
 
-async def test_visit_that_names_no_slot_keeps_its_time_only_after_an_edit(tmp_path: Path) -> None:
+async def test_visit_that_names_no_slot_keeps_its_time(tmp_path: Path) -> None:
     *slots, earlier = visit(DOCTOR, slot=[])
     colleagues = visit(COLLEAGUE, slot=[], id="b")[-1]
     clinic = FhirClinic(*offices(), *slots, earlier, colleagues, slot_of(2, "09:00"))
@@ -248,8 +248,8 @@ async def test_visit_that_names_no_slot_keeps_its_time_only_after_an_edit(tmp_pa
         clinic.server.remove("Slot", "s1-0900")
         clinic.put(slot_of(1, "09:00") | {"id": "new"}, slot_of(1, "09:15"))
         await assert_taken(clinic, "09:00")
+        await assert_taken(clinic, "09:00", **place(2, "09:00"))
         await clinic.create("visit", BOOKING | place(1, "09:15"), "mm-later")
-        await clinic.create("visit", BOOKING | place(2, "09:00"), "mm-unedited")
 
 
 @pytest.mark.parametrize("is_deleted", [False, True])
@@ -585,13 +585,12 @@ async def test_consultation_keeps_its_time_whatever_its_slot_was(tmp_path: Path,
         await clinic.create("visit", BOOKING | place(1, end))
 
 
-async def test_walk_in_blocks_no_unedited_slot(tmp_path: Path) -> None:
+async def test_walk_in_blocks_the_slot_that_it_overlaps(tmp_path: Path) -> None:
     walk_in = visit(DOCTOR, slot=[], start=at("09:05"), end=at("09:10"))[-1]
     clinic = FhirClinic(*offices(), walk_in, slot_of(1, "09:00"), slot_of(1, "09:45"))
     async with clinic.synchronized(tmp_path):
         clinic.server.remove("Slot", "s1-0945")
-        await clinic.create("visit", BOOKING | place(1, "09:00"))
-        assert clinic.server.written[-1]["slot"] == [ref("Slot/s1-0900")]
+        await assert_taken(clinic, "09:00")
 
 
 async def test_long_visit_that_names_no_slot_keeps_each_reentered_slot(tmp_path: Path) -> None:
@@ -677,8 +676,8 @@ async def test_repeat_after_status_500_is_reported_as_an_error(monkeypatch) -> N
 
 @pytest.mark.parametrize("deleted", ["08:45", "10:00"])
 async def test_slot_deleted_in_another_hour_blocks_nothing(tmp_path: Path, deleted: str) -> None:
-    walk_in = visit(DOCTOR, slot=[], clocks=("09:45",))[-1]
-    clinic = FhirClinic(*offices(), walk_in, slot_of(1, "09:45"), slot_of(1, deleted))
+    stay = visit(DOCTOR, slot=[], clocks=("09:45", "11:00"))[-1]
+    clinic = FhirClinic(*offices(), stay, slot_of(1, "09:45"), slot_of(1, deleted))
     async with clinic.synchronized(tmp_path):
         clinic.server.remove("Slot", slot_of(1, deleted)["id"])
         await clinic.create("visit", BOOKING | place(1, "09:45"))

@@ -441,6 +441,20 @@ CAUSES: Final = {
         Party.CLINIC,
         request=Label("Ask the doctor to sign these documents under “My documents”."),
     ),
+    "doctor_absent": Cause(
+        Label("the doctor of a booked visit is on leave or has left"),
+        "",
+        Label(
+            "Ask the clinic to call these patients. The task closes when the visits are moved or canceled."
+        ),
+        Party.CLINIC,
+        SERIOUS,
+        hides=False,
+        request=Label(
+            "These visits were booked on Gosuslugi, and their doctor is on leave or has left. Call the "
+            "patients, and move or cancel the visits."
+        ),
+    ),
     "unsigned": Cause(
         Label("awaiting the doctor's signature"),
         "",

@@ -69,6 +69,7 @@ _SOURCES: Final = {
         kind="'policy'",
     ),
     audit_findings.CAUSE: _Source(audit_findings.TASK_ITEMS, "opened_at", "what", exposed="exposed"),
+    "doctor_absent": _Source("upcoming_appointment WHERE absent_since is not null", "absent_since"),
     "defaults": _Source(f"delivery WHERE reason = '{WaitReason.DEFAULTS}'", "first_at"),
     "unsigned": _Source("document WHERE state = 'unsigned'", f"made_at + {OVERDUE_AFTER_SECONDS}"),
     # A clerk may be limited to one clinic's double entry, so these tasks list no records.

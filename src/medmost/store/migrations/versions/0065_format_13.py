@@ -2,8 +2,17 @@
 
 from alembic import op
 
+from medmost.store.migrations import execute_all
+
 revision = "0065"
 down_revision = "0064"
+
+ABSENCES = """
+ALTER TABLE upcoming_appointment ADD COLUMN schedule_index BLOB;
+ALTER TABLE upcoming_appointment ADD COLUMN absent_since FLOAT;
+CREATE INDEX upcoming_appointment_schedule ON upcoming_appointment (schedule_index);
+CREATE INDEX upcoming_appointment_absent ON upcoming_appointment (pair) WHERE absent_since is not null
+"""
 
 
 def upgrade() -> None:
@@ -14,3 +23,4 @@ def upgrade() -> None:
         "DELETE FROM console_session "
         "WHERE name IN (SELECT name FROM account WHERE role <> 'clerk' AND organization <> '')"
     )
+    execute_all(ABSENCES)

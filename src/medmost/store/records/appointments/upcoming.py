@@ -12,7 +12,7 @@ from medmost.domain.kinds import Kind
 from medmost.domain.pair import Pair
 from medmost.domain.reads.rereads import latest_start
 from medmost.domain.states import Presence
-from medmost.store.transaction import Transaction
+from medmost.store.transaction import Transaction, query_in
 
 
 class Upcoming(NamedTuple):
@@ -44,6 +44,29 @@ def of_kind(tx: Transaction, kind: str, now: float) -> Upcoming:
     rows = tx.execute(query, (kind, int(now // DAY_SECONDS))).fetchall()
     existing = {ref: modified_ms or 0 for ref, presence, modified_ms in rows if presence == Presence.HERE}
     return Upcoming(existing, sorted({ref for ref, _, _ in rows} - existing.keys()))
+
+
+def save_bookings(
+    tx: Transaction, kind: str, rows: list[tuple[int, float, bytes | None, float | None]]
+) -> None:
+    """Store the start, the schedule and the doctor's absence of each pair. An absence retains its time."""
+    tx.executemany(
+        "INSERT INTO upcoming_appointment (pair, kind, day, schedule_index, absent_since) VALUES (?,?,?,?,?) "
+        "ON CONFLICT (pair) DO UPDATE SET schedule_index = excluded.schedule_index, absent_since = CASE WHEN "
+        "excluded.absent_since IS NOT NULL THEN COALESCE(upcoming_appointment.absent_since, excluded.absent_since) END",
+        [(pair, kind, int(start // DAY_SECONDS), *rest) for pair, start, *rest in rows],
+    )
+
+
+def in_schedules(tx: Transaction, schedules: Iterable[bytes]) -> list[int]:
+    """Return the bookings from Gosuslugi in the schedules with these keys."""
+    query = "SELECT pair FROM upcoming_appointment WHERE schedule_index IN (?…)"
+    return [pair for (pair,) in query_in(tx, query, (), sorted(schedules))]
+
+
+def page(tx: Transaction, after: int, limit: int) -> list[int]:
+    query = "SELECT pair FROM upcoming_appointment WHERE pair > ? ORDER BY pair LIMIT ?"
+    return [pair for (pair,) in tx.execute(query, (after, limit))]
 
 
 def purge(tx: Transaction, now: float) -> None:

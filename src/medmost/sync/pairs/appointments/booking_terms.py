@@ -13,9 +13,9 @@ from medmost.domain.appointments.bookable import (
     Obstacle,
     Period,
     Terms,
-    day_at,
     find_obstacle,
     format_periods,
+    local_time,
     terms_of,
 )
 from medmost.domain.horizon import parse_time
@@ -52,10 +52,10 @@ class TermsCache:
         if not name:
             oid = str(record.get("organization_oid") or "")
             self._load_organizations({oid})
-            return find_obstacle(Terms(self._is_closed[oid]), day_at(start))
+            return find_obstacle(Terms(self._is_closed[oid]), local_time(start))
         if name not in self._terms:
             self._load({name, *(str(other.get("schedule_id") or "") for other in others)})
-        return find_obstacle(self._terms[name], day_at(start))
+        return find_obstacle(self._terms[name], local_time(start))
 
     def _load(self, names: set[str]) -> None:
         names -= self._terms.keys()

@@ -23,7 +23,7 @@ from medmost.systems.fhir.datatypes import (
 )
 from medmost.systems.fhir.graph import Graph, Normalized
 from medmost.systems.fhir.identifiers import CLINICS, INN, OGRN, SCHEDULE, current_identifier, put_first
-from medmost.systems.fhir.normalize.closed_actors import closed_periods, is_closed, last_day_of
+from medmost.systems.fhir.normalize.closed_actors import absences, closed_periods, is_closed, last_day_of
 from medmost.systems.fhir.normalize.owners import objects
 from medmost.systems.fhir.normalize.participants import current_posts, is_vacant_role
 from medmost.systems.fhir.normalize.places import name_room, of_type, workplaces
@@ -109,8 +109,10 @@ def _apply_closures(doc: Doc, actors: list[Doc], graph: Graph) -> None:
     resolve = partial(graph.resolve_flag, container=doc)
     if "" < last_day_of(doc.get("planningHorizon")) < graph.today:
         return
-    if periods := closed_periods(doc, resolve):
-        doc[ADDED] = doc.get(ADDED, {}) | {"closed": format_periods(periods)}
+    roles_of = graph.flag_roles
+    if periods := closed_periods(doc, resolve, roles_of):
+        absent = (item for item in absences(doc, resolve, roles_of) if not "" < item.until <= graph.today)
+        doc[ADDED] = doc.get(ADDED, {}) | {"closed": format_periods(periods, absent)}
     if any(period.holds(graph.today) and not period.until for period in periods):
         doc["active"] = False
     else:

@@ -58,6 +58,10 @@ class WaitReason(DescribedEnum):
         "paper",
         _("the consent is on paper, and legal.paper_recipients does not list the recipient"),
     )
+    ACCOUNT = (
+        "account",
+        _("the paper consent has no ESIA account number, which the exchange API needs"),
+    )
     STOP = ("stop", _("a safety stop holds this change"))
     DRAFT = ("draft", _("the system file or a mapping has unconfirmed guesses"))
     UNDO = (
@@ -132,7 +136,7 @@ class WaitReason(DescribedEnum):
 BOOKED_SLOT_WAIT_REASONS: Final = (WaitReason.SECOND_ENTRY, WaitReason.UNREAD_VISIT)
 TRIAL_WAIT_REASONS: Final = (WaitReason.STAGE, WaitReason.SET_ASIDE, *BOOKED_SLOT_WAIT_REASONS)
 """The wait reasons that a change of stage can end."""
-CONSENT_WAIT_REASONS: Final = (WaitReason.CONSENT, WaitReason.PAPER_CONSENT)
+CONSENT_WAIT_REASONS: Final = (WaitReason.CONSENT, WaitReason.PAPER_CONSENT, WaitReason.ACCOUNT)
 """The waits for a consent that covers the record, which have no time limit."""
 REQUESTED_WAIT_REASONS: Final = ("MM-SYS-LIMIT", "MM-SYS-WAIT", WaitReason.ACCEPTED)
 """The waits whose length the system has chosen."""

@@ -219,6 +219,7 @@ delivery = Table(
     Index("delivery_let_through", "side", "state", "kind", "rank", "pair", **where("let_through != ''")),
     Index("delivery_replaces_copy", "kind", "pair", **where("replaces_copy = 1")),
     Index("delivery_awaits_paper", "pair", **where("reason = 'paper'")),
+    Index("delivery_awaits_account", "pair", **where("reason = 'account'")),
     Index("delivery_awaits_final", "pair", **where("reason = 'final'")),
     Index("delivery_awaits_defaults", "reason", **where("reason = 'defaults'")),
     Index("delivery_keeps_failing", "keeps_failing", **where("keeps_failing = 1")),

@@ -20,6 +20,7 @@ link = Table(
     Column("policy_pair", INT64),
     Column("suspension", String, nullable=False, server_default=""),  # domain.consents.consent.Suspension
     Column("age_limited", INT64, nullable=False, server_default="0"),  # 1: for a minor or a limited term
+    Column("lacks_account", INT64, nullable=False, server_default="0"),  # 1: no ESIA account is known
     # The scope of an online consent (see domain.consents.consent_scope). NULL for a consent on paper.
     Column("recipients", String),
     Column("receipt", String),  # hash of the terms that applied when the consent was withdrawn

@@ -69,7 +69,7 @@ def applicant_fields(work: WorkingSet, row: PairRow) -> Fields:
     order = work.context.mappings[REQUEST].read(Side.GOSUSLUGI, row.pair.gosuslugi.doc or {}).fields
     account = order.get("order_owner")
     link = work.link(row.patient_index)
-    if account is None or link is None or link.suspension is not None or not link.account:
+    if account is None or link is None or link.suspension is not None or not link.listed_account:
         relation = "unknown"
     else:
         relation = "linked" if link.account == account else "other"

@@ -77,6 +77,7 @@ _BY_WAIT_REASON: Final[dict[str, str]] = {
     WaitReason.ORGANIZATION: "registry",
     WaitReason.CONSENT: "uncovered",
     WaitReason.PAPER_CONSENT: "uncovered",
+    WaitReason.ACCOUNT: "uncovered",
     WaitReason.STAGE: "waiting",
     WaitReason.DRAFT: "waiting",
     WaitReason.HELD_FIELD: "paused",

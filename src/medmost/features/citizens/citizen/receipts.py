@@ -7,6 +7,7 @@ import msgspec
 from medmost.features.citizens.citizen.linked_cards import is_identified
 from medmost.features.citizens.citizen.policies import accessible_holders
 from medmost.features.citizens.links.consent_terms import WithdrawalEffects, stored_receipt
+from medmost.features.citizens.links.families import is_strangers_paper
 from medmost.features.citizens.links.service import masked
 from medmost.i18n.names import Lang
 from medmost.store.records.consents import links
@@ -31,6 +32,7 @@ def receipts_of(tx: Transaction, context: Context, holders: Iterable[EsiaPolicyH
         Receipt(link, holder, _number(link, holder), consequences)
         for holder in accessible_holders(tx, context, holders)
         for link in links.all_for_account(tx, context.cipher, holder.oid)
+        if not is_strangers_paper(link, holder, context.ages)
         if link.state == "revoked" and (consequences := stored_receipt(tx, link)) is not None
     ]
     return sorted(receipts, key=lambda receipt: (receipt.link.revoked_at, receipt.link.id), reverse=True)

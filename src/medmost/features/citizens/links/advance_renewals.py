@@ -21,7 +21,7 @@ from medmost.translation import gettext as _
 
 def has_renewed(link: StoredLink | None, row: ConsentRow) -> bool:
     """Return whether the row's paper has already been entered as a renewal of this link."""
-    if link is None or row.link_request.account not in (link.account, link.representative):
+    if link is None or not link.is_listed_under(row.link_request.account):
         return False
     renewals = (paper for paper in papers_of(link.consent) if PREVIOUS in paper)
     return any(same_paper(paper, row.link_request.consent) for paper in renewals)

@@ -22,10 +22,11 @@ _PART: Final = 500
 class PaperLink(msgspec.Struct, forbid_unknown_fields=True, kw_only=True):
     """A link that is based on a paper consent. `consent` identifies the document and is required.
 
-    If `birth_date` is given, EMIAS must confirm the patient's identity.
+    If `birth_date` is given, EMIAS must confirm the patient's identity. With it, only the exchange API
+    needs `oid`.
     """
 
-    oid: Short
+    oid: Short = ""
     policy_number: Short
     birth_date: Short | None = None
     consent: dict[str, Any] = {}

@@ -26,7 +26,7 @@ from medmost.features.citizens.links.create import (
 )
 from medmost.features.citizens.links.earlier_consents import existing_links, screen, withdrawn_error
 from medmost.features.citizens.links.ended_papers import SuspendsLink, end_links, suspension_error
-from medmost.features.citizens.links.families import is_childs_paper, is_minor
+from medmost.features.citizens.links.families import add_account, is_childs_paper, is_minor
 from medmost.features.citizens.links.first_links import open_first_links
 from medmost.features.citizens.links.import_outcomes import (
     ImportResult,
@@ -64,7 +64,7 @@ from medmost.store.records.consents.ended_consents import ConsentHistory
 from medmost.store.records.patients import patients
 from medmost.store.transaction import Transaction, lock_exclusive
 from medmost.sync.commit import review_links
-from medmost.sync.pairs.consents.authorization import expiry_of
+from medmost.sync.pairs.consents.authorization import expiry_of, needs_account
 from medmost.sync.rereads.patient_links import is_one_patient, read_backlog
 from medmost.systems.adapter.paced_reads import PacedReads
 from medmost.translation import gettext as _
@@ -408,6 +408,7 @@ def _renew(tx: Transaction, app: App, row: ConsentRow, actor: str) -> int | None
     link.consent = renewed(link.consent, row.link_request.consent)
     link.age_limited = link.age_limited or has_term(link.consent)
     _save_renewed(tx, app, {link.id: link}, actor)
+    add_account(tx, app.context, link, row.link_request.account)
     return link.id
 
 
@@ -465,11 +466,12 @@ def _read(app: App, rows: list[dict[str, Any]], before: int) -> tuple[list[Conse
     valid = []
     rejected = {}
     day = today(app)
+    is_account_needed = needs_account(app.context)
     for row_number, row in enumerate(rows, before + 1):
         if row.get("only_withdraws"):
             continue
         try:
-            valid.append(read_row(row_number, row, day))
+            valid.append(read_row(row_number, row, day, needs_account=is_account_needed))
         except Refused as error:
             rejected[row_number] = error
     return valid, rejected
@@ -517,7 +519,7 @@ def _name_active_links(
     for position, row in rows.items():
         group = patients.group(tx, links.patient_index(cipher, numbers[position]))
         account = account_of(row)
-        found = [link for link in links.of_patients(tx, cipher, group) if link.listed_account == account]
+        found = [link for link in links.of_patients(tx, cipher, group) if link.is_listed_under(account)]
         consent = row.get("consent") or {}
         birth_date = born.get(numbers[position])
         was_minor = is_minor(birth_date, paper_consented_at(consent, birth_date, now), ages)
@@ -616,11 +618,13 @@ def add_links(tx: Transaction, app: App, rows: list[ConsentRow], request: Import
     )
     if screened.redated:
         _save_renewed(tx, app, screened.redated, request.actor)
+    for link, account in screened.accounts:
+        add_account(tx, app.context, link, account)
     renewed_ids = []
     created = open_first_links(tx, app.context, [row.link_request for row in screened.new])
     for row in screened.new:
-        if row.link_request.account in created:  # no other row of the batch has this account
-            outcome.linked.append(created[row.link_request.account])
+        if row.link_request.policy_number in created:  # no other row of the batch has this number
+            outcome.linked.append(created[row.link_request.policy_number])
             outcome.patients.append(links.patient_index(cipher, row.link_request.policy_number))
         elif link_id := _renew(tx, app, row, request.actor):
             renewed_ids.append(link_id)
@@ -658,7 +662,8 @@ def _simulate(
         link_request = row.link_request
         cipher = app.context.cipher
         group = patients.group(tx, links.patient_index(cipher, link_request.policy_number))
-        key = f"child {link_request.policy_number}" if row.is_child else link_request.account
+        may_share_account = row.is_child or not needs_account(app.context)
+        key = f"policy {link_request.policy_number}" if may_share_account else link_request.account
         before = total.foreseen.get(key)
         try:
             if row.is_child:

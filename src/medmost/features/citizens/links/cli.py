@@ -38,10 +38,10 @@ Values = Annotated[bool, typer.Option("--values", help="show policy numbers and 
 @app.command("add")
 def add(
     *,
-    oid: Annotated[str, typer.Option(help="ESIA account")],
     policy: Annotated[str, typer.Option(help="policy number")],
     consent: Annotated[Path, typer.Option(help="consent file")],
     config: Config = None,
+    oid: Annotated[str, typer.Option(help="ESIA account; required for the exchange API")] = "",
     birth_date: Annotated[
         str, typer.Option(help="birth date on the consent form, DD.MM.YYYY; checked against EMIAS")
     ] = "",
@@ -64,7 +64,7 @@ def import_(
 ) -> None:
     """Link the policies listed in a CSV or XLSX file.
 
-    The columns are oid, policy_number, consent and optionally birth_date, signed_on, expires_on,
+    The columns are policy_number, consent, birth_date or oid, and optionally signed_on, expires_on,
     withdrawn_on and status. Exit with 1 if a row is rejected.
     """
     from medmost.features.citizens.links.consent_file import read_consents

@@ -73,7 +73,9 @@ _VALIDITY_COLUMNS: Final = ("signed_on", "expires_on", "withdrawn_on", "status")
 _BORN: Final = re.compile(r"рожд[её]н|родил|^др|^д\.? ?р\b|birth|born|dob")
 _OTHER_BORN: Final = re.compile(r"мест|город|страна|свидетельств|place|city|country|certificate")
 _COLUMNS: Final = {plain_name(name): column for column, names in _NAMES.items() for name in names}
-NEEDED: Final = ("oid", "policy_number", "consent")
+NEEDED: Final = ("policy_number", "consent")
+_IDENTIFYING: Final = ("oid", "birth_date")
+"""A list needs one of these columns too."""
 _HIDDEN: Final = _("the row is hidden: clear the filter or unhide the row to import it")
 _DENIED: Final = _("its name suggests that it lists no valid consents; rename it if it does")
 
@@ -197,18 +199,24 @@ def _partial_tables(first: Table, complete: set[str]) -> Iterator[Table]:
 
 def _tables(first: Table, skipped: list[dict[str, str]]) -> list[Table]:
     """Return the tables of all sheets with the required columns, and add the other sheets to `skipped`."""
-    tables = [first]
+    tables = [_identifying(first)]
     for sheet in first.other_sheets:
         if sheet.hidden:
             skipped.append({"sheet": sheet.name, **_("the sheet is hidden").as_dict()})
             continue
         try:
-            tables.append(table_of(sheet, _column, NEEDED))
+            tables.append(_identifying(table_of(sheet, _column, NEEDED)))
         except TableError as error:
             # The column names in the message would be cells of an arbitrary sheet.
             reason = Message.of(error).map(lambda text: text.partition(" (")[0])
             skipped.append({"sheet": sheet.name, **reason.as_dict()})
     return tables
+
+
+def _identifying(table: Table) -> Table:
+    if table.columns.keys().isdisjoint(_IDENTIFYING):
+        raise TableError(_("the column birth_date or oid is missing"))
+    return table
 
 
 def _term_columns(table: Table) -> list[TermColumn]:
@@ -256,7 +264,7 @@ def _is_complete_short_row(table: Table, line: SheetRow, following: SheetRow | N
 
     If the next row does not, a stray line break may have truncated this row, so the result is False.
     """
-    required = 1 + max(table.columns[name] for name in NEEDED)
+    required = 1 + max(table.columns[name] for name in (*NEEDED, "oid") if name in table.columns)
     truncated = following is not None and len(following.cells) < required
     return required <= len(line.cells) < len(table.head.cells) and not truncated
 

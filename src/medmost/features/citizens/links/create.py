@@ -18,7 +18,7 @@ from medmost.store.records.patients import patients
 from medmost.store.transaction import Transaction
 from medmost.sync.commit import review_links
 from medmost.sync.matching.link_extension import compare_linked, extend_account_link
-from medmost.sync.pairs.consents.authorization import expiry_of
+from medmost.sync.pairs.consents.authorization import expiry_of, needs_account
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.indexes.clinics import index_clinics
 from medmost.sync.pairs.patients.policy_identity import is_deleted, person_on
@@ -41,7 +41,7 @@ NO_CONSENT: Final = (
 
 
 class LinkRequest(msgspec.Struct, frozen=True, kw_only=True):
-    """A request to link an account to a policy, with its consent. `account` is an ЕСИА OID."""
+    """A request to link an account to a policy, with its consent. `account` is an ЕСИА OID, or empty."""
 
     account: str
     policy_number: str
@@ -88,12 +88,15 @@ def open_link(tx: Transaction, context: Context, link_request: LinkRequest) -> N
         raise rejection(*TAKEN)  # ending a link first would make the corrected row look outdated
     for link_id in ended:
         close_link(tx, context, link_id, "link.add", is_replaced=True)
-    account = link_request.account
+    account = link_request.account or links.placeholder_for()
+    representative = None
     for link in relatives:
         if is_child:
-            account = families.placeholder_for(link_request.account)
-        else:
-            families.move(tx, context, link, families.placeholder_for(link.account))
+            account, representative = links.placeholder_for(link_request.account), link_request.account
+        elif families.is_childs_paper(link, context.ages):
+            families.move(tx, context, link, links.placeholder_for(link.account))
+        else:  # one of two papers has a mistyped account, and its owner's sign-in shows which
+            account = links.placeholder_for()
     present = extend_account_link(
         tx, context, account, link_request.policy_number, proven=link_request.proven
     )
@@ -109,7 +112,7 @@ def open_link(tx: Transaction, context: Context, link_request: LinkRequest) -> N
         consent_hash=link_request.consent_hash,
         at=now,
         holder=holder,
-        representative=None if account == link_request.account else link_request.account,
+        representative=representative,
     )
     if id_ is None:
         raise rejection(*TAKEN)
@@ -124,16 +127,19 @@ def open_link(tx: Transaction, context: Context, link_request: LinkRequest) -> N
 def existing_for(
     tx: Transaction, context: Context, request: LinkRequest, holder: Person | None, *, is_child: bool
 ) -> tuple[list[links.StoredLink], list[links.StoredLink]]:
-    """Return the account's link if it is a family member's, and the links that stand in the request's way."""
+    """Return the account's link if the request can coexist with it, and the links that stand in its way."""
     cipher = context.cipher
     number = request.policy_number
     holder = holder or stored_holder(tx, context, number)
     by_account = links.of_accounts(tx, cipher, [request.account])
+    may_omit_account = not (request.proven or needs_account(context))
     relatives = [
         link
         for link in by_account
-        if (is_child or families.is_childs_paper(link, context.ages))
-        and families.is_for_other_person(tx, context, link, number, holder)
+        if is_child
+        or families.is_childs_paper(link, context.ages)
+        or (may_omit_account and link.consent.get("by") != "esia")
+        if families.is_for_other_person(tx, context, link, number, holder)
     ]
     by_policy = links.of_patients(tx, cipher, patients.group(tx, links.patient_index(cipher, number)))
     current = {link.id: link for link in (*by_account, *by_policy) if link not in relatives}
@@ -163,7 +169,7 @@ def validate_link_request(link_request: LinkRequest) -> None:
             _("a policy number must have 16 digits, or 9 for a temporary certificate"),
             "policy_number",
         )
-    if not (oid.isascii() and oid.isdigit()):
+    if oid and not (oid.isascii() and oid.isdigit()):
         raise rejection("MM-LINK-ACCOUNT", _("an ESIA account number must contain only digits"), "oid")
     if is_garbled(link_request.consent):
         raise rejection(
@@ -229,14 +235,15 @@ def is_superseded(
     if link.suspension is Suspension.DECEASED:
         return False
     suspension = expiry_of(link, context.ages, context.clock.now()) or link.suspension
-    is_same_account = link.account == link_request.account
+    is_listed = not link_request.proven and link.is_listed_under(link_request.account)
+    is_same_account = is_listed or link.account == link_request.account
     if suspension is None or not (is_same_account or families.is_childs_paper(link, context.ages)):
         return False
     if link_request.proven and is_same_account:
         return suspension is not Suspension.POLICY_HELD
     signed = signing_day(link_request.consent)
     is_older = signed is not None and signed < (signing_day(link.consent) or signed)
-    if is_older and link.listed_account == link_request.account:
+    if is_older and is_listed:
         return False
     group = patients.group(tx, links.patient_index(context.cipher, link.policy_number))
     same_policy = links.patient_index(context.cipher, link_request.policy_number) in group

@@ -11,13 +11,13 @@ from medmost.domain.consents.consent import LAST_DAY, SIGNING_DAY, WITHDRAWAL_DA
 from medmost.domain.consents.consent_papers import EXPLICIT, PREVIOUS, paper_key, without_added_keys
 from medmost.domain.errors import Refused
 from medmost.features.citizens.links.create import has_paper
+from medmost.features.citizens.links.import_outcomes import links_of_rows
 from medmost.features.citizens.links.renewals import is_later, renewed
 from medmost.features.citizens.links.row_dates import NOT_IN_EFFECT
 from medmost.features.citizens.links.row_validation import ConsentRow
 from medmost.store.records.consents import link_queries, links
 from medmost.store.records.consents.ended_consents import ConsentHistory, Paper
 from medmost.store.records.consents.links import StoredLink
-from medmost.store.records.patients import patients
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context
 from medmost.translation import gettext as _
@@ -32,6 +32,8 @@ class Screened(msgspec.Struct):
     present: list[ConsentRow] = []
     redated: dict[int, StoredLink] = {}
     """The links of present rows that have new dates and must be saved, by ID."""
+    accounts: list[tuple[StoredLink, str]] = []
+    """The links without an account for which present rows name one."""
     rejected: dict[int, Refused] = {}
 
 
@@ -48,37 +50,21 @@ def withdrawn_error() -> Refused:
 
 def existing_links(tx: Transaction, context: Context, rows: Sequence[ConsentRow]) -> dict[int, StoredLink]:
     """Return the active link with the same account, policy and consent as each row, by row number."""
-    cipher = context.cipher
-    active = links.of_accounts(tx, cipher, [row.link_request.account for row in rows])
-    indexes = [links.patient_index(cipher, row.link_request.policy_number) for row in rows]
-    matched = {link.policy_number for link in active}
-    others = [
-        index
-        for row, index in zip(rows, indexes, strict=True)
-        if row.link_request.policy_number not in matched
-    ]
-    if others:  # a child's link may have moved to another account
-        active += links.of_patients(tx, cipher, set().union(*patients.groups(tx, others).values()))
-    by_account: dict[str, list[StoredLink]] = {}
-    for link in active:
-        for account in {link.account, link.representative or link.account}:
-            by_account.setdefault(account, []).append(link)
-    found = {}
-    for row in rows:
-        request = row.link_request
-        for link in by_account.get(request.account, ()):
-            if not has_paper(context, link, request):
-                continue
-            linked, listed = (links.patient_index(cipher, item.policy_number) for item in (link, request))
-            if linked == listed or linked in patients.group(tx, listed):
-                found[row.row_number] = link
-    return found
+    found = links_of_rows(tx, context, rows)
+    return {
+        row.row_number: link
+        for row in rows
+        if (link := found.get(row.row_number))
+        if link.is_listed_under(row.link_request.account) and has_paper(context, link, row.link_request)
+    }
 
 
 def screen(tx: Transaction, context: Context, rows: Sequence[ConsentRow], *, again: bool) -> Screened:
     """Decide which rows may create a link, without changing anything. See `ImportLinks` for `again`."""
     result = Screened()
-    existing = existing_links(tx, context, rows) if again else {}
+    existing = existing_links(tx, context, [row for row in rows if again or row.link_request.account])
+    if not again:  # only a row that adds the account may repeat a link
+        existing = {number: link for number, link in existing.items() if not link.listed_account}
     history = ConsentHistory(
         tx, context.cipher, [row.paper for row in rows if row.row_number not in existing]
     )
@@ -91,6 +77,8 @@ def screen(tx: Transaction, context: Context, rows: Sequence[ConsentRow], *, aga
                 result.rejected[row.row_number] = error
                 continue
             result.present.append(row)
+            if request.account and not link.listed_account:
+                result.accounts.append((link, request.account))
             if consent != link.consent:
                 link.consent = consent
                 link.age_limited = link.age_limited or has_term(consent)

@@ -3,6 +3,8 @@
 from collections import Counter
 from collections.abc import Sequence
 
+from msgspec.structs import replace
+
 from medmost.domain.reasons import is_held
 from medmost.domain.record import POLICY
 from medmost.features.citizens.links.create import LinkRequest
@@ -22,13 +24,14 @@ from medmost.sync.pairs.unit_of_work import UnitOfWork
 
 
 def open_first_links(tx: Transaction, context: Context, requests: Sequence[LinkRequest]) -> dict[str, int]:
-    """Create the links that need no individual review, and return their IDs by account.
+    """Create the links that need no individual review, and return their IDs by policy number.
 
     The requests must be valid, and the caller must journal the links in the same transaction.
     """
     lock_exclusive(tx)
     work = UnitOfWork(tx, context, "link.review")
     review = LinkReview(work)
+    requests = [replace(request, account=request.account or links.placeholder_for()) for request in requests]
     new = []
     policies = []
     for request, policy in _without_history(work, requests):

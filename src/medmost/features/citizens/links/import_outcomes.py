@@ -30,7 +30,7 @@ class ImportResult(msgspec.Struct):
     rejected: dict[int, Refused] = {}
     """Row number -> the reason why the row was rejected."""
     foreseen: dict[str, LinkRequest] = {}
-    """In a dry run, the link request that would be applied for each adult's account and child's policy."""
+    """In a dry run, the link request that would be applied for each account, or else each policy."""
     renewals: dict[str, LinkRequest] = {}
     """In a dry run, the latest paper that would renew a link, with the same keys."""
     policies: set[bytes] = set()

@@ -42,7 +42,7 @@ def link_to_renew(tx: Transaction, context: Context, request: LinkRequest) -> St
         return None
     group = patients.group(tx, links.patient_index(context.cipher, request.policy_number))
     for link in links.of_patients(tx, context.cipher, group):
-        if request.account not in (link.account, link.representative) or expiry_of(link, context.ages, now):
+        if not link.is_listed_under(request.account) or expiry_of(link, context.ages, now):
             continue
         holder = request.holder or stored_holder(tx, context, request.policy_number)
         is_same = link.holder and holder and compare_with_consenter(link.holder, holder).answer == "same"

@@ -62,7 +62,7 @@ class ConsentRow(msgspec.Struct, frozen=True, kw_only=True):
         return Paper(request.account, request.policy_number, born, request.consent, self.is_child)
 
 
-def read_row(row_number: int, row: dict[str, Any], today: date) -> ConsentRow:
+def read_row(row_number: int, row: dict[str, Any], today: date, *, needs_account: bool = True) -> ConsentRow:
     """Parse and normalize a row of user input.
 
     Raises Refused (MM-LINK-POLICY, MM-LINK-ACCOUNT, MM-LINK-CONSENT or MM-LINK-BORN) with the invalid field.
@@ -73,6 +73,12 @@ def read_row(row_number: int, row: dict[str, Any], today: date) -> ConsentRow:
     # The hash omits the date columns, so a list to which they are added still matches its links.
     request = msgspec.structs.replace(request, consent=listed.consent)
     birth_dates = _birth_dates(cell(row, "birth_date"), today)
+    if needs_account and not request.account:
+        raise rejection(
+            "MM-LINK-ACCOUNT", _("enter the ESIA account number, which the exchange API needs"), "oid"
+        )
+    if not birth_dates and (not request.account or (needs_account and row.get("from_form"))):
+        raise rejection("MM-LINK-BORN", _("enter the birth date as DD.MM.YYYY"), "birth_date")
     return ConsentRow(
         row_number=row_number,
         link_request=request,

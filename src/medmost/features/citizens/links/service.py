@@ -82,7 +82,7 @@ def _link_filter(tx: Transaction, app: App, request: ListLinks) -> links.LinkFil
         person = {"policies": frozenset(), "accounts": frozenset()}
         if link is not None:
             person["policies"] = patients.group(tx, links.patient_index(cipher, link.policy_number))
-            person["accounts"] = frozenset([cipher.blind("account", link.account)])
+            person["accounts"] = frozenset([cipher.blind("account", link.account)] if link.account else [])
     return links.LinkFilter(
         state=request.state or "",
         clinic=request.clinic or "",

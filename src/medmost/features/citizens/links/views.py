@@ -21,7 +21,6 @@ from medmost.features.citizens.links.schemas import (
 from medmost.features.records.pairs.choices import ATTRIBUTE_LABELS
 from medmost.features.records.pairs.schemas import ListClinics
 from medmost.translation import Message
-from medmost.translation import gettext as _
 from medmost.web.filters import date_range_filter, integer_filter, list_address, parse_filters, return_address
 from medmost.web.guards import WebRequest
 from medmost.web.params import LIST_PAGE_SIZE, Id, Ports, current_user
@@ -100,11 +99,8 @@ async def add(request: WebRequest, ports: Ports) -> Response[str] | Redirect:
     entered = {
         name: str(form.get(name, "")).strip() for name in ("oid", "policy_number", "birth_date", "paper")
     }
-    if not entered["birth_date"]:  # an import would skip the comparison
-        error = Fatal("MM-LINK-BORN", _("a birth date must have the format DD.MM.YYYY"))
-        return await _page(request, ports, error, entered=entered, invalid_field="birth_date")
     row = entered | {"consent": {"paper": entered["paper"]}}
-    linked = await ports.run(ImportLinks([row | {"explicit": True}], deliver=True))
+    linked = await ports.run(ImportLinks([row | {"explicit": True, "from_form": True}], deliver=True))
     if linked.refused:
         rejected = linked.refused[0]
         invalid_field = "paper" if rejected.field == "consent" else rejected.field or ""

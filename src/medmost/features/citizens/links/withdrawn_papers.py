@@ -105,7 +105,7 @@ def _is_in_effect(context: Context, link: StoredLink, row: Row) -> bool:
     return (
         link.state in ("active", "waiting")
         and link.consent.get("by") != "esia"
-        and account_of(row) in ("", link.account, link.representative)
+        and link.is_listed_under(account_of(row))
         and not expiry_of(link, context.ages, context.clock.now())
     )
 

@@ -178,6 +178,16 @@ CAUSES: Final = {
         Party.SHIFT_LEAD,
         CRITICAL,
     ),
+    "account": Cause(
+        Label("new records are waiting, because paper consents have no ESIA account number"),
+        "MM-LINK-ACCOUNT",
+        Label(
+            "The exchange API needs the account. Import these consents again with the column oid, or ask the "
+            "citizens to sign in at /link."
+        ),
+        Party.CONSENT_OFFICER,
+        SERIOUS,
+    ),
     SENTENCE: Cause(
         Label("a repeated sentence mentions HIV"),
         "",

@@ -65,6 +65,7 @@ _ACROSS_KINDS: Final = {
     "dead": "dead",
     "foreign": "foreign",
     "paper_recipients": "paper_recipients",
+    "account": "account",
     "defaults": "defaults",
 }
 _WITH_SEVERAL_CAUSES: Final = (Party.CLINIC, Party.PORTAL, "report")

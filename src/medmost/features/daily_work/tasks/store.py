@@ -17,7 +17,7 @@ from medmost.store.controls.task_notes import ItemKey
 from medmost.store.controls.trials import PATIENCE_SETTING
 from medmost.store.records import audit_findings
 from medmost.store.records.indexes import sentences
-from medmost.store.records.outbox.deliveries import AWAITS_PAPER, IS_FAILED
+from medmost.store.records.outbox.deliveries import AWAITS_ACCOUNT, AWAITS_PAPER, IS_FAILED
 from medmost.store.transaction import Transaction, query_in
 
 URGENT: Final = SEVERITIES.index(CRITICAL)
@@ -43,6 +43,7 @@ _SOURCES: Final = {
     "conflict": _Source("conflict WHERE state = 'open'", "opened_at", "field"),
     "dead": _Source(f"delivery WHERE {IS_FAILED}", "first_at", "side"),
     "paper_recipients": _Source(f"delivery WHERE {AWAITS_PAPER}", "first_at"),
+    "account": _Source(f"delivery WHERE {AWAITS_ACCOUNT}", "first_at"),
     "link": _Source(
         "link WHERE suspension > '' AND suspension != '' AND suspension != 'unchecked' AND state = 'active'",
         "suspended_at",

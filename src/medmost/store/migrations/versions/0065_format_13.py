@@ -24,3 +24,5 @@ def upgrade() -> None:
         "WHERE name IN (SELECT name FROM account WHERE role <> 'clerk' AND organization <> '')"
     )
     execute_all(ABSENCES)
+    execute_all("ALTER TABLE link ADD COLUMN lacks_account INTEGER DEFAULT '0' NOT NULL")
+    op.execute("CREATE INDEX delivery_awaits_account ON delivery (pair) WHERE reason = 'account'")

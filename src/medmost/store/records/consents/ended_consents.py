@@ -50,8 +50,11 @@ def _marks(cipher: Cipher, paper: Paper, key: str = "") -> list[str]:
     """Return the marks of the patient's document with this key or, without a key, those of the patient."""
     account = cipher.blind("account", paper.account)
     policy = links.patient_index(cipher, paper.policy_number)
-    marks = [_mark(cipher.stable_index(index), f"{paper.birth_date} {key}") for index in (account, policy)]
-    return marks if paper.is_childs else [*marks, _mark(cipher.stable_index(account), key)]
+    indexes = (account, policy) if paper.account else (policy,)
+    marks = [_mark(cipher.stable_index(index), f"{paper.birth_date} {key}") for index in indexes]
+    return (
+        marks if paper.is_childs or not paper.account else [*marks, _mark(cipher.stable_index(account), key)]
+    )
 
 
 def paper_marks(cipher: Cipher, paper: Paper) -> set[str]:

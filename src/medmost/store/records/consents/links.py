@@ -1,5 +1,6 @@
 """Storage for links between a Gosuslugi account and an OMS policy, and for the consent behind each link."""
 
+import secrets
 from collections.abc import Iterable, Sequence
 from datetime import datetime
 from typing import Any, NamedTuple
@@ -24,7 +25,7 @@ from medmost.store.transaction import Deferred, Transaction, lock_exclusive, que
 class StoredLink(msgspec.Struct, kw_only=True):
     id: int
     state: str
-    account: str  # ESIA user ID (oid)
+    account: str  # ESIA user ID (oid), or a result of `placeholder_for`
     policy_number: str
     consent: dict[str, Any]
     consent_hash: str
@@ -48,6 +49,8 @@ class StoredLink(msgspec.Struct, kw_only=True):
     """An operator has confirmed that a report of the patient's death is wrong."""
     representative: str | None = None
     """The account on a child's paper consent, if it is not the child's (see `links.families`)."""
+    had_no_account: bool = False
+    """The link has been without an account, so a row of a list matches it by the policy alone."""
     scope: Scope | None = None
     """None for a paper consent, whose recipients are `legal.paper_recipients`."""
     withdrawal_reason: str = ""
@@ -56,8 +59,18 @@ class StoredLink(msgspec.Struct, kw_only=True):
 
     @property
     def listed_account(self) -> str:
-        """The account with which the link's current consent was entered."""
-        return self.account if self.consent.get("by") == "esia" else self.representative or self.account
+        """The account with which the link's current consent was entered, or an empty string."""
+        if self.consent.get("by") == "esia":
+            return self.account
+        return self.representative or ("" if _is_missing(self.account) else self.account)
+
+    def is_listed_under(self, account: str) -> bool:
+        """Return whether a row with the link's policy and this account, which may be empty, means this link."""
+        return (
+            self.had_no_account
+            or not self.listed_account
+            or account in ("", self.account, self.representative)
+        )
 
     @property
     def consented_at(self) -> float:
@@ -77,11 +90,12 @@ class LinkStatus(NamedTuple):
     suspension: Suspension | None
     age_limited: StoredLink | None
     scope: Scope | None
+    lacks_account: bool = False
 
 
 _COLUMNS = (
     "id, state, policy_index, body, consent_hash, created_at, revoked_at, "
-    "policy_pair, suspension, age_limited, suspended_at, recipients"
+    "policy_pair, suspension, age_limited, suspended_at, recipients, lacks_account"
 )
 _BODY_FIELDS = (
     "account",
@@ -93,6 +107,7 @@ _BODY_FIELDS = (
     "previous_numbers",
     "death_dismissed",
     "representative",
+    "had_no_account",
 )
 _STATUS_QUERY = (
     f"SELECT {_COLUMNS.replace('body', 'CASE WHEN age_limited = 1 THEN body END')} "
@@ -152,6 +167,15 @@ def patient_index(cipher: Cipher, policy_number: str) -> bytes:
     return cipher.blind("patient", policy_number)
 
 
+def placeholder_for(account: str = "") -> str:
+    """Return a unique account name for a patient whose own is unknown. `account` is a representative's."""
+    return f"{account}/{secrets.token_hex(16)}"
+
+
+def _is_missing(account: str) -> bool:
+    return not account.partition("/")[0]
+
+
 def add(
     tx: Transaction,
     cipher: Cipher,
@@ -189,6 +213,7 @@ def add(
         account_index=account_index,
         state="active",
         age_limited=int(has_term(consent)),
+        lacks_account=int(_is_missing(account)),
         body=_encrypt_body(cipher, policy, body),
         consent_hash=consent_hash,
         created_at=at,
@@ -198,7 +223,7 @@ def add(
 
 
 def add_reviewed(tx: Transaction, cipher: Cipher, new: Sequence[StoredLink]) -> dict[str, int]:
-    """Insert the first links of these accounts and policies, and return their IDs by account."""
+    """Insert the first links of these accounts and policies, and return their IDs by policy number."""
     lock_exclusive(tx)
     by_account = {cipher.blind("account", link.account): link for link in new}
     rows = []
@@ -206,14 +231,16 @@ def add_reviewed(tx: Transaction, cipher: Cipher, new: Sequence[StoredLink]) -> 
         policy = patient_index(cipher, link.policy_number)
         body = _encrypt_body(cipher, policy, {name: getattr(link, name) for name in _BODY_FIELDS})
         details = (link.consent_hash, link.created_at, link.policy_pair, int(link.age_limited))
-        rows.append((policy, account, "active", body, *details))
+        rows.append((policy, account, "active", body, *details, int(_is_missing(link.account))))
     tx.executemany(
         "INSERT INTO link (policy_index, account_index, state, body, consent_hash, created_at, policy_pair, "
-        "age_limited) VALUES (?,?,?,?,?,?,?,?)",
+        "age_limited, lacks_account) VALUES (?,?,?,?,?,?,?,?,?)",
         rows,
     )
     query = "SELECT account_index, id FROM link WHERE account_index IN (?…)"
-    ids = {by_account[account].account: id_ for account, id_ in query_in(tx, query, (), sorted(by_account))}
+    ids = {
+        by_account[account].policy_number: id_ for account, id_ in query_in(tx, query, (), sorted(by_account))
+    }
     link_counts.add_new(tx, ids.values(), new[0].created_at)
     return ids
 
@@ -321,6 +348,7 @@ def _statuses(rows: Iterable[tuple[Any, ...]], cipher: Cipher) -> dict[bytes, Li
             Suspension(row[8]) if row[8] else None,
             _decrypt_row(row, cipher) if row[9] else None,
             decode_scope(row[11]),
+            bool(row[12]),
         )
         for row in rows
     }
@@ -386,6 +414,8 @@ def all_for_patients(tx: Transaction, cipher: Cipher, patients: Iterable[bytes])
 
 def all_for_account(tx: Transaction, cipher: Cipher, account: str) -> list[StoredLink]:
     """Return all links of an account, including inactive ones."""
+    if not account:  # the waiting links without an account belong to different patients
+        return []
     return _read(tx, cipher, "WHERE account_index = ? ORDER BY id", cipher.blind("account", account))
 
 
@@ -395,7 +425,7 @@ def revoked(
     """Return the revoked links that have one of these accounts or policy numbers."""
     clause = "WHERE state = 'revoked' AND {} IN (?…)"
     indexes = {
-        "account_index": [cipher.blind("account", account) for account in accounts],
+        "account_index": [cipher.blind("account", account) for account in accounts if account],
         "policy_index": [patient_index(cipher, number) for number in numbers],
     }
     found = (_read(tx, cipher, clause.format(column), among=among) for column, among in indexes.items())
@@ -423,7 +453,7 @@ def _read(
 
 def _decrypt_row(row: tuple[Any, ...], cipher: Cipher) -> StoredLink:
     id_, state, policy, body, consent_hash, created_at, revoked_at = row[:7]
-    policy_pair, suspension, for_minor, suspended_at, scope = row[7:]
+    policy_pair, suspension, for_minor, suspended_at, scope = row[7:12]
     payload = _decrypt_body(cipher, policy, body)
     return StoredLink(
         id=id_,
@@ -448,6 +478,7 @@ def _decrypt_row(row: tuple[Any, ...], cipher: Cipher) -> StoredLink:
         age_limited=bool(for_minor),
         death_dismissed=payload.get("death_dismissed", False),
         representative=payload.get("representative"),
+        had_no_account=payload.get("had_no_account", False),
         scope=decode_scope(scope),
         withdrawal_reason=payload.get("withdrawal_reason", ""),
     )
@@ -486,8 +517,8 @@ def _update(tx: Transaction, cipher: Cipher, changed: Sequence[StoredLink]) -> N
 def save_account(tx: Transaction, cipher: Cipher, link: StoredLink) -> None:
     """Store an active link whose account has changed."""
     save(tx, cipher, [link])
-    query = "UPDATE link SET account_index = ? WHERE id = ?"
-    tx.execute(query, (cipher.blind("account", link.account), link.id))
+    query = "UPDATE link SET account_index = ?, lacks_account = ? WHERE id = ?"
+    tx.execute(query, (cipher.blind("account", link.account), int(_is_missing(link.account)), link.id))
 
 
 def ids_of_policies(tx: Transaction, pairs: Iterable[int], patients: Iterable[bytes]) -> set[int]:

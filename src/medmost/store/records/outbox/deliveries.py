@@ -172,6 +172,8 @@ def remove(tx: Transaction, keys: Iterable[tuple[int, str]]) -> None:
 
 AWAITS_PAPER = f"reason = '{WaitReason.PAPER_CONSENT}'"
 """The exact predicate of the partial index `delivery_awaits_paper`."""
+AWAITS_ACCOUNT = f"reason = '{WaitReason.ACCOUNT}'"
+"""The exact predicate of the partial index `delivery_awaits_account`."""
 _IS_WAITING = "state IN ('waiting', 'awaiting_answer')"
 """The exact predicate of the partial index `delivery_wait`. SQLite matches it textually."""
 _EXPIRED_WAITS = (
@@ -418,9 +420,9 @@ def any_of_kind_waiting_for(tx: Transaction, side: str, kind: str, reason: str) 
     return tx.execute(query, (side, kind, reason)).fetchone() is not None
 
 
-def any_awaits_paper(tx: Transaction) -> bool:
-    """Return whether any delivery waits for `legal.paper_recipients`."""
-    query = f"SELECT 1 FROM delivery WHERE {AWAITS_PAPER} LIMIT 1"
+def any_awaits(tx: Transaction, condition: str) -> bool:
+    """Return whether any delivery meets `AWAITS_PAPER` or `AWAITS_ACCOUNT`."""
+    query = f"SELECT 1 FROM delivery WHERE {condition} LIMIT 1"
     return tx.execute(query).fetchone() is not None
 
 
@@ -448,7 +450,7 @@ def release_for_consent(tx: Transaction, patients: Iterable[bytes]) -> None:
     query = (
         "UPDATE delivery SET state = 'due' WHERE (pair, side) IN (SELECT pair, side FROM delivery "
         "WHERE pair IN (SELECT id FROM pair WHERE patient_index IN (?…)) AND state || '' = 'waiting' "
-        f"AND reason IN ('{WaitReason.CONSENT}', '{WaitReason.PAPER_CONSENT}') "
+        f"AND reason IN ('{WaitReason.CONSENT}', '{WaitReason.PAPER_CONSENT}', '{WaitReason.ACCOUNT}') "
         "/*+ FOR UPDATE SKIP LOCKED */) RETURNING pair"
     )
     list(query_in(tx, query, (), sorted(patients)))

@@ -28,6 +28,7 @@ from medmost.store.records.consents.links import StoredLink
 from medmost.store.records.outbox import deliveries
 from medmost.store.records.pairs import PairRow
 from medmost.store.records.patients import patients
+from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.working_set import WorkingSet
 
 
@@ -116,6 +117,12 @@ def consent_of(
         quarantined = any(patients.is_quarantined(work.tx, number) for number in numbers)
         return Consent.SUSPENDED if quarantined else Consent.GIVEN
     return _consent_by_link(work, patient, viewer)
+
+
+def needs_account(context: Context) -> bool:
+    """Return whether a link needs an ESIA account. The federal services find a citizen by SNILS instead."""
+    kinds = (mapping.kind for mapping in context.mappings.values())
+    return any(kind.belongs_to_clinic and kind.channel == "exchange" for kind in kinds)
 
 
 def is_without_consent(work: WorkingSet, patient: bytes | None) -> bool:

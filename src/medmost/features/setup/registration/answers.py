@@ -7,7 +7,7 @@ from urllib.parse import urlsplit
 from medmost.crypto.patient_key_file import PatientKeyFile
 from medmost.domain.errors import Fatal
 from medmost.features.setup.registration.config_editor import ACCESS_FILE, Installation
-from medmost.features.setup.registration.questions import BY_KEY, LOGINS, NONE, Question
+from medmost.features.setup.registration.questions import BY_KEY, LOGINS, NONE, REGISTERS_RESULTS, Question
 from medmost.files.access import reason
 from medmost.translation import gettext as _
 
@@ -50,6 +50,8 @@ def store_answers(installation: Installation, answers: Mapping[str, str]) -> Non
     for key, value in answers.items():
         question = BY_KEY[key]
         is_none = value == NONE and (question.may_be_none or key == "state.url")
+        if key == REGISTERS_RESULTS:
+            _store_result_channel(installation, value)
         if key == "state.url":
             _store_database(installation, _DEFAULT_DATABASE if is_none else value)
         elif key == "emias.title":
@@ -65,6 +67,15 @@ def store_answers(installation: Installation, answers: Mapping[str, str]) -> Non
                 *question.location, _setting_value(installation, question, value, is_none=is_none)
             )
         installation.put(ACCESS_FILE, _DECLINED, key, True if is_none else None)
+
+
+def _store_result_channel(installation: Installation, answer: str) -> None:
+    """Send no results that the clinic's system registers itself, because the citizen would see each twice."""
+    channel = installation.channels().get("result")
+    if (answer, channel) == ("yes", "remd"):
+        installation.put("systems.toml", "gosuslugi.channels", "result", "none")
+    elif (answer, channel, current(installation, REGISTERS_RESULTS)) == ("no", "none", "yes"):
+        installation.put("systems.toml", "gosuslugi.channels", "result", "remd")
 
 
 def _setting_value(installation: Installation, question: Question, value: str, *, is_none: bool) -> object:

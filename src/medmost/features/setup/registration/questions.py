@@ -31,6 +31,7 @@ from medmost.translation import gettext as _
 
 NONE: Final = "none"
 """The answer that there is no such value, as opposed to a value that is not known yet."""
+REGISTERS_RESULTS: Final = "organization.registers_results"
 _NO: Final = (NONE, "no", "false", "нет", "-")
 _YES: Final = ("yes", "true", "да")
 LOGINS: Final = {
@@ -285,6 +286,11 @@ QUESTIONS: Final = (
         _("Requests per minute that the operator of Gosuslugi allows"),
         _positive,
         convert=int,
+    ),
+    _question(
+        REGISTERS_RESULTS,
+        _("Does the clinic's system already register results in REMD? (yes or no)"),
+        _yes_or_no,
     ),
     _question("gosuslugi.remd.url", _("REMD's address at the IPS gateway"), _service_address),
     _question("gosuslugi.remd.client_entity_id", _("Your system's GUID at EGISZ"), _guid),

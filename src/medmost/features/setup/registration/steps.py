@@ -8,6 +8,7 @@ from medmost.config.custom_system import required_settings
 from medmost.config.settings import CitizenOpenIdSettings
 from medmost.features.setup.registration.answers import current, is_answered
 from medmost.features.setup.registration.config_editor import Installation
+from medmost.features.setup.registration.questions import REGISTERS_RESULTS
 from medmost.i18n.system_titles import apply_system_titles
 from medmost.systems.adapter.definition.load import shipped
 from medmost.translation import Message, pgettext
@@ -66,6 +67,7 @@ def steps(installation: Installation) -> list[AccessStep]:
     return [
         *_signature_steps(installation),
         *_gosuslugi_steps(installation),
+        *_own_registration_steps(installation),
         *_remd_steps(installation),
         *_fer_steps(installation),
         *_gateway_steps(installation),
@@ -209,6 +211,14 @@ def calls_esia(installation: Installation) -> bool:
 def _callers(installation: Installation, service: str) -> list[str]:
     """Return the key of a service's networks. The simulator calls from localhost, which is the default."""
     return [] if _is_simulator(installation) else [f"gosuslugi.{service}.allow"]
+
+
+def _own_registration_steps(installation: Installation) -> list[AccessStep]:
+    if installation.channels().get("result") != "remd" and not is_answered(installation, REGISTERS_RESULTS):
+        return []
+    title = _("Whether the clinic's system already registers results in REMD")
+    todo = _("ask its vendor; if it does, medmost sends no results, because citizens would see each twice")
+    return [_optional(_values_step(installation, "REMD-OWN", title, todo, REGISTERS_RESULTS))]
 
 
 def _remd_steps(installation: Installation) -> list[AccessStep]:

@@ -243,3 +243,15 @@ def test_prompts_follow_earlier_answers_and_skip_known_values(
     cli._prompt_for_missing(installation, answer(installation, {}))
     assert replies.keys().isdisjoint(asked)
     assert load_config(installation.folder, {}).state.password == ""
+
+
+def test_results_that_the_clinic_registers_itself_are_not_sent(installation: Installation) -> None:
+    key = "organization.registers_results"
+    status = answer(installation, REQUIRED)
+    assert status.ready
+    assert [step.done for step in status.steps if key in step.questions] == [False]
+    for text, channel in (("no", "remd"), ("да", "none"), ("yes", "none"), ("no", "remd")):
+        status = answer(installation, {key: text})
+        assert status.ready
+        assert [step.done for step in status.steps if key in step.questions] == [True]
+        assert load_config(installation.folder, {}).systems.gosuslugi.channels["result"] == channel

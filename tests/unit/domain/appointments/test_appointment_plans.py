@@ -849,10 +849,10 @@ def test_details_of_an_unchanged_slot_use_the_ordinary_merge():
     )
 
 
-@pytest.mark.parametrize(("reason", "room"), [("missing", {"room": None}), ("format", {})])
-def test_move_by_the_clinic_clears_a_removed_room_but_not_an_unreadable_one(reason, room):
+@pytest.mark.parametrize("reason", ["missing", "format"])
+def test_move_by_the_clinic_clears_a_removed_or_unreadable_room(reason):
     pair = with_state(visit({}, NOON | {"room": None}), Side.EMIAS, gaps=(Problem("room", reason, ""),))
-    assert outcome(pair) == ({Side.GOSUSLUGI: NOON | room}, [])
+    assert outcome(pair) == ({Side.GOSUSLUGI: NOON | {"room": None}}, [])
 
 
 def test_move_by_the_clinic_does_not_overwrite_a_field_that_only_the_portal_writes():

@@ -92,6 +92,10 @@ def default_problem(request: WebRequest, status: int, **extensions: Any) -> Resp
 def _default_error(request: WebRequest, status: int) -> tuple[str, Message]:
     if status == 401 and not request.url.path.startswith("/hooks/"):
         return _SIGN_IN
+    if status == 413 and request.url.path == "/links/upload":
+        return "MM-WEB-TOO-LARGE", _(
+            "The file is larger than 10 MB. Split the list, or use medmost link import."
+        )
     return _ERRORS_BY_STATUS.get(status) or _ERRORS_BY_STATUS[500 if status >= 500 else 400]
 
 

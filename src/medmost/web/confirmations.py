@@ -64,6 +64,9 @@ CONFIRMATION_LABELS: Final = Choices(
         "repair_queued": Label("The repair is queued, but has not been written yet."),
         "repaired": Label("Repaired."),
         "report_decided": Label("The decision was saved. The citizen will see it on their page."),
+        "report_unseen": Label(
+            "The decision was saved. The citizen will not see it on their page, so phone them."
+        ),
         "resolved": Label("Conflict resolved."),
         "restored": Label("The previous value is being restored."),
         "resumed": Label("Sending resumed."),

@@ -269,7 +269,7 @@ async def at_gosuslugi(env: MemoryEnv, booking: str) -> Observation | None:
 
 @asynccontextmanager
 async def fhir_booking_env(folder: Path, clinic: FhirClinic) -> AsyncIterator[tuple[MemoryEnv, HubCalls]]:
-    """Create a medmost that books at a FHIR server. Its patient has no link, and the hub has identified her."""
+    """Create a medmost that books at a FHIR server. The hub has identified its unlinked patient."""
     line = FakeHubClient()
     channels = dict[str, FerChannel]()
     systems = {

@@ -140,7 +140,7 @@ def _add_surgeon(env: MemoryEnv, clock: ManualClock) -> None:
 
 
 def _clash(day: ScenarioResult, first: int, second: int) -> str | None:
-    """Return the hub's code if one patient must not have visits at both times. A time identifies its doctor."""
+    """Return the hub's code if a patient must not have both visits. A time identifies its doctor."""
     if day.one_per_position and (first - second) % 3600 == 0:
         return CLASHES[0]
     return CLASHES[1] if abs(first - second) < 3600 else None

@@ -43,7 +43,7 @@ _BLANK: Final = re.compile(
     r"(?:[ t][0:.]+(?:z|[+-][\d:]+)?)?"
 )
 _MARKS: Final = frozenset("+✓✔☑✅#?")
-_SLASHED_DATE: Final = re.compile(r"(?<![\d/])(\d\d?)/(\d\d?)/\d")
+_DATED: Final = re.compile(r"\bот (\d\d?[./]\d\d?[./]\d{4})(?!\d)")
 
 
 def find_dates(text: str) -> Iterator[tuple[re.Match[str], date]]:
@@ -60,14 +60,14 @@ def without_dates(text: str) -> str:
     return DATE.sub(" ", text.casefold())
 
 
-def may_start_with_month(text: str) -> bool:
-    """Return whether a text has a date such as 03/04/2026, in which the month may come first."""
-    return any(int(day) <= 12 and int(day) != int(month) for day, month in _SLASHED_DATE.findall(text))
+def has_impossible_signing_date(text: str) -> bool:
+    """Return whether a consent's text is dated with a day that does not exist, as in «от 31.02.2026»."""
+    return any(parse.document_date(day) is None for day in _DATED.findall(text.casefold()))
 
 
 def latest_date(cell: str) -> date | None:
-    """Return the latest date in a cell of a date column, or None if it has none or is ambiguous."""
-    if not cell or may_start_with_month(cell):
+    """Return the latest date in a cell of a date column, or None if it has none."""
+    if not cell:
         return None
     days = (day for __, day in find_dates(cell.casefold()))
     return parse.document_date(cell, serial=True) or max(days, default=None)

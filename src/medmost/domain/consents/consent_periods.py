@@ -11,7 +11,7 @@ from datetime import date
 from functools import lru_cache
 from typing import Final, NamedTuple
 
-from medmost.domain.consents.consent_dates import NO_END, find_dates, is_blank, may_start_with_month
+from medmost.domain.consents.consent_dates import NO_END, find_dates, is_blank
 from medmost.domain.consents.durations import DURATION, UNIT_ALONE, Duration, read_duration
 from medmost.domain.values import parse
 
@@ -248,8 +248,6 @@ def read_period(text: str, *, is_term: bool = False) -> Period:
         return _Reader(_NAME_WITH_AGE.sub("_", text), is_term=False).read()
     if is_blank(text):
         return Period()
-    if may_start_with_month(text):
-        return Period(is_unreadable=True)
     if day := parse.document_date(text, serial=True):
         return Period(last_day=day)
     return _Reader(text, is_term=True).read()

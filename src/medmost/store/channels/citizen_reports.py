@@ -46,6 +46,7 @@ class Report(msgspec.Struct, frozen=True):
     decided_by: str | None
     patient: bytes
     contents: ReportContents
+    is_by_parent: bool = False
 
     @property
     def blocks_record(self) -> bool:
@@ -133,13 +134,15 @@ def page(tx: Transaction, cipher: Cipher, state: str, after: int, limit: int) ->
 
 
 def _read(tx: Transaction, cipher: Cipher, clause: str, *values: object) -> list[Report]:
-    columns = "id, pair, kind, topic, state, created_at, decided_at, decided_by, patient_index, body"
+    columns = (
+        "id, pair, kind, topic, state, created_at, decided_at, decided_by, patient_index, body, account_index"
+    )
     rows = tx.execute(f"SELECT {columns} FROM citizen_report {clause}", values)
     return [_decrypt_row(row, cipher) for row in rows.fetchall()]
 
 
 def _decrypt_row(row: tuple[Any, ...], cipher: Cipher) -> Report:
-    id_, pair, kind, topic, state, created_at, decided_at, decided_by, patient, body = row
+    id_, pair, kind, topic, state, created_at, decided_at, decided_by, patient, body, author = row
     contents = msgspec.json.decode(cipher.decrypt(TABLE, id_, patient, body), type=ReportContents)
     return Report(
         id_,
@@ -152,4 +155,5 @@ def _decrypt_row(row: tuple[Any, ...], cipher: Cipher) -> Report:
         decided_by,
         patient,
         contents,
+        is_by_parent=bool(contents.holder) and author != cipher.blind("account", contents.holder),
     )

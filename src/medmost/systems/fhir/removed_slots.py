@@ -197,7 +197,7 @@ class RemovedSlots:
         return bool(self._references(used, "Slot") - set(map(_reference_to, valid)))
 
     async def _occupy(self, visits: list[Doc], other_slots: set[str], start: datetime) -> bool:
-        """Return whether visits that name no Slot occupy `start`. A stay does only if a removed Slot was busy."""
+        """Return whether visits without a Slot occupy `start`. For a stay, a removed Slot was busy."""
         if not all(map(_may_be_stay, visits)):
             return True
         names = await self._read_log.busy_at(other_slots, start)

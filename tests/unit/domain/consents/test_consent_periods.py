@@ -177,7 +177,7 @@ def test_duration_that_may_be_an_age_is_unreadable() -> None:
     [
         *((cell, "2030-12-24") for cell in ("24.12.2030", "47841", "24.12.2030 23:59", "24.12.2030 (копия)")),
         *((cell, "none") for cell in ("", "—", "нет", "01.01.0001 0:00:00", "до отзыва (152-ФЗ)")),
-        *((cell, "unreadable") for cell in ("5", "03/04/2027", "см. бланк", "?", "#Н/Д", "2027", "5 лет?")),
+        *((cell, "unreadable") for cell in ("5", "04/25/2027", "см. бланк", "?", "#Н/Д", "2027", "5 лет?")),
         ("год", "2026-12-24"),
     ],
 )
@@ -217,7 +217,11 @@ def test_storage_duration_was_misread_only_in_a_column() -> None:
 
 
 def test_date_cells() -> None:
-    assert [latest_date(cell) for cell in ("", "03/04/2026", "24.12.2025 14:30")] == [None, None, SIGNED]
+    assert [latest_date(cell) for cell in ("", "03/04/2026", "24.12.2025 14:30")] == [
+        None,
+        date(2026, 4, 3),
+        SIGNED,
+    ]
     assert [states_no_date(cell) for cell in ("-", "бессрочно", "+", "вчера")] == [True, True, False, False]
 
 

@@ -17,7 +17,8 @@ class CitizenReport(Struct, kw_only=True):
     `topic` is `not_mine` or `error`, and `state` is `open`, `confirmed` or `rejected`. `text` is the
     citizen's own input, so clients must treat it as plain text. `filed_by` is the operator who entered a
     caller's report. `is_shown` is true if Gosuslugi still displays a record that this report blocks.
-    `record_date` is the date under which the citizen saw the record.
+    `record_date` is the date under which the citizen saw the record. `is_author_excluded` is true if a
+    parent filed the report and no longer represents the patient, so that the reply is not shown.
     """
 
     id: int
@@ -33,6 +34,7 @@ class CitizenReport(Struct, kw_only=True):
     filed_by: str = ""
     is_shown: bool = False
     record_date: str = ""
+    is_author_excluded: bool = False
 
 
 @operation("report.list", Right.VALUES)

@@ -7,7 +7,7 @@ from itertools import chain
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from medmost.domain.consents.consent import LAST_DAY, SIGNING_DAY, UNTIL_AGE
-from medmost.domain.consents.consent_dates import latest_date, states_no_date
+from medmost.domain.consents.consent_dates import has_impossible_signing_date, latest_date, states_no_date
 from medmost.domain.consents.consent_papers import paper_day, paper_key, signing_day, wording
 from medmost.domain.errors import Refused
 from medmost.domain.values import parse
@@ -70,6 +70,8 @@ def listed_consent(row: Row, today: date) -> ListedConsent:
     consent = dict(row.get("consent") or {})
     if signed := _signing_date(row, today):
         consent[SIGNING_DAY] = signed.isoformat()
+    if has_impossible_signing_date(wording(consent)):
+        raise Refused(NOT_IN_EFFECT, _("the date of signing does not exist"), field="consent")
     text = read_period(wording(consent))
     if text.signed and text.signed > today:
         raise Refused(NOT_IN_EFFECT, _("the date of signing is in the future"), field="consent")

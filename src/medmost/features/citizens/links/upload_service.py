@@ -146,6 +146,8 @@ async def _check(app: App, job: _Job, user: str, content: bytes) -> None:
 
     def read() -> ConsentList:
         consents = read_consents(Path(upload.name), content)
+        if not (any(consents.withdrawals.import_rows(consents.rows)) or consents.rejected_rows):
+            raise Fatal("MM-CLI-FILE", _("the list has no consents below its header"))
         statuses = (row["status"] for row in consents.rows if "status" in row)
         counted = (
             count_wordings((row["consent"] for row in consents.rows), day, MAX_WORDINGS),

@@ -350,8 +350,9 @@ async def decide_report(request: WebRequest, ports: Ports, id_: Id) -> Response[
     confirmed = form.get("decision") != "reject"
     reply = str(form.get("reply", ""))
     try:
-        await ports.run(DecideReport(id_, confirmed, reply))
+        report = await ports.run(DecideReport(id_, confirmed, reply))
     except (Fatal, Refused) as error:
         return await _page_with_error(request, ports, error, **{f"reply-{id_}": reply})
-    address = task_address({"cause": "report"} | _filters(request), said="report_decided")
+    outcome = "report_unseen" if report.filed_by or report.is_author_excluded else "report_decided"
+    address = task_address({"cause": "report"} | _filters(request), said=outcome)
     return Redirect(address, status_code=303)

@@ -17,7 +17,7 @@ import msgspec
 import structlog
 
 from medmost.domain import routes
-from medmost.domain.appointments.bookable import OBSTACLE_CODES
+from medmost.domain.appointments.bookable import OBSTACLE_CODES, Clash
 from medmost.domain.errors import Refused
 from medmost.domain.reasons import is_held
 from medmost.domain.record import POLICY, Fields, Side
@@ -229,12 +229,8 @@ class BookingHandler:
         existing = self._find_existing(tx, fields)
         if existing is not None:
             return existing
-        if not self._directory.may_book(tx, person, schedule_fields):
-            return BookingReply("not_found")
-        if at <= self._context.clock.now():
-            return BookingReply("time_passed")
-        if self._directory.obstacle(tx, schedule_fields, at):
-            return BookingReply("not_found")
+        if rejection := self._rejection(tx, person, schedule_fields, at):
+            return BookingReply(rejection)
         if slot is None:
             return BookingReply("slot_taken")
         stored = self._own_visits.stored(tx, policy_row, fields)
@@ -251,6 +247,14 @@ class BookingHandler:
         if call.request is not None:
             call.request.before_create = partial(self._own_visits.check_clinic, fields, stored)
         return call
+
+    def _rejection(self, tx: Transaction, person: Fields, schedule: Fields, at: int) -> ReplyCode | None:
+        """Return why a schedule does not offer this time to a patient, or None if it does."""
+        if not self._directory.may_book(tx, person, schedule):
+            return "not_found"
+        if at <= self._context.clock.now():
+            return "time_passed"
+        return "not_found" if self._directory.obstacle(tx, schedule, at) else None
 
     def _start_cancellation(
         self, tx: Transaction, hub: IncomingCall, booking: str, reason: str
@@ -348,8 +352,8 @@ class BookingHandler:
             return BookingReply("done", call.ref)
         if outcome is CallOutcome.TAKEN:
             return BookingReply("slot_taken")
-        if outcome is CallOutcome.SAME_POSITION or outcome is CallOutcome.OVERLAP:
-            return BookingReply(outcome.value)
+        if outcome.value in Clash:
+            return BookingReply(Clash(outcome.value).value)
         if outcome is CallOutcome.REFUSED:
             return BookingReply("refused" if call.action == "book" else "not_cancelled")
         return BookingReply("later")

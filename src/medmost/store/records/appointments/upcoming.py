@@ -53,7 +53,8 @@ def save_bookings(
     tx.executemany(
         "INSERT INTO upcoming_appointment (pair, kind, day, schedule_index, absent_since) VALUES (?,?,?,?,?) "
         "ON CONFLICT (pair) DO UPDATE SET schedule_index = excluded.schedule_index, absent_since = CASE WHEN "
-        "excluded.absent_since IS NOT NULL THEN COALESCE(upcoming_appointment.absent_since, excluded.absent_since) END",
+        "excluded.absent_since IS NOT NULL "
+        "THEN COALESCE(upcoming_appointment.absent_since, excluded.absent_since) END",
         [(pair, kind, int(start // DAY_SECONDS), *rest) for pair, start, *rest in rows],
     )
 

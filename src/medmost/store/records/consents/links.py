@@ -65,7 +65,7 @@ class StoredLink(msgspec.Struct, kw_only=True):
         return self.representative or ("" if _is_missing(self.account) else self.account)
 
     def is_listed_under(self, account: str) -> bool:
-        """Return whether a row with the link's policy and this account, which may be empty, means this link."""
+        """Return whether a row with the link's policy and this account, or none, means this link."""
         return (
             self.had_no_account
             or not self.listed_account

@@ -7,9 +7,12 @@ from msgspec.structs import replace
 
 from medmost.domain.consents.consent import AgeLimits
 from medmost.domain.errors import Refused
+from medmost.features.citizens.citizen.reports_service import list_reports
+from medmost.features.citizens.citizen.schemas import ListReports
 from medmost.features.citizens.citizen.sessions import CitizenSession
+from medmost.store.channels.citizen_reports import Topic
 from support.memory.app import ManualClock, MemoryEnv, memory_env
-from support.memory.citizen import citizen_pages, session_of
+from support.memory.citizen import citizen_pages, operator_app, session_of
 from support.memory.clinic import ANNA, FIRST, Clinic
 
 YEAR = 365 * 86400
@@ -76,3 +79,23 @@ async def test_setting_lets_a_parent_read_but_not_replace_an_own_consent(tmp_pat
         assert "shared" in str(await citizen_pages(env).export(parent_session(env)))
         await agree(env, parent_session(env))
         assert "representative" not in (await clinic.stored()).consent
+
+
+async def test_operator_learns_that_a_parent_no_longer_sees_the_reply(tmp_path: Path) -> None:
+    clock = ManualClock()
+    async with memory_env(tmp_path, clock=clock) as env:
+        clinic = Clinic(env, clock)
+        await clinic.register(FIRST, SIXTEEN)
+        pages, parent = citizen_pages(env), parent_session(env)
+        await agree(env, parent)
+        await clinic.sends(FIRST, "wrong")
+        (record,) = (await pages.policy_history(parent, 0, "ru")).flowed
+        await pages.report(parent, 0, record.id, Topic.ERROR, "Ошибка")
+
+        async def is_excluded() -> bool:
+            (report,) = await list_reports(operator_app(env, tmp_path), ListReports())
+            return report.is_author_excluded
+
+        assert not await is_excluded()
+        await agree(env, session_of(env, FIRST, "1"))
+        assert (await is_excluded(), await pages.reports(parent)) == (True, [])

@@ -127,6 +127,9 @@ async def test_unreadable_file_is_explained(officer: Officer) -> None:
     page = await officer.upload(line(1), header="Фамилия;Имя;Отчество;Дата\n")
     assert re.search(r"list.csv: .*expected columns.*MM-CLI-FILE", page)
     assert "Import the list" not in page
+    page = await officer.upload()
+    assert ("no consents below its header" in page, "Import the list" in page) == (True, False)
+    assert "The file is larger than 10 MB" in await officer.upload("1" * 11_000_000)
     assert "choose a file" in await officer.post("/links/upload", {"file": ""})
 
 

@@ -90,7 +90,8 @@ class FailingSite(Site):
         if 'policy = "none"' in services:
             (directory / "secrets/gosuslugi.api-key").unlink()
             del self.environ["HOOK"]
-        if self._is_federal:
+        if self._is_federal:  # its one patient books the doctor several times
+            self.environ["MEDMOST_SYSTEMS__GOSUSLUGI__FER__ONE_VISIT_PER_POSITION"] = "false"
             self._add_schedule()
 
     def _add_schedule(self):

@@ -284,3 +284,15 @@ async def test_booking_waits_for_the_same_visit_from_the_existing_service(site):
         may_commit.set()
     await asyncio.gather(stored, request)
     assert (await calls(site), sum((await site.env.states("visit")).values())) == ([], 1)
+
+
+async def test_two_workers_book_one_visit_to_a_position(site):
+    settings = FerSettings(answer_within=SECONDS)
+    hubs = [connect_hub(env, FakeHubClient(), settings=settings) for env in (site.env, site.other)]
+    responses = await asyncio.gather(*(hub.book(slot) for hub, slot in zip(hubs, site.slots, strict=False)))
+    assert sorted(response.code for response in responses) == [
+        "APPOINT_PATIENT_REGISTERED_SPECIALIST",
+        "SUCCESS",
+    ]
+    for hub in hubs:
+        await hub.close()

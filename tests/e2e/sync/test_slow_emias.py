@@ -25,6 +25,7 @@ SETTINGS = {
     "MEDMOST_DELIVER__DEADLINE": "3",
     "MEDMOST_SYSTEMS__EMIAS__DEADLINE": "4",
     "MEDMOST_SYSTEMS__GOSUSLUGI__FER__ANSWER_WITHIN": str(DEADLINE_SECONDS),
+    "MEDMOST_SYSTEMS__GOSUSLUGI__FER__ONE_VISIT_PER_POSITION": "false",
 }
 FAULTS: dict[str, list[Body]] = {
     "never responds": [{"effect": "latency", "ms": 60_000}],

@@ -38,6 +38,7 @@ SETTINGS = {
     "MEDMOST_POLL__MAX": "2",
     "MEDMOST_DELIVER__DEADLINE": "3",
     "MEDMOST_SYSTEMS__GOSUSLUGI__FER__ANSWER_WITHIN": "5",
+    "MEDMOST_SYSTEMS__GOSUSLUGI__FER__ONE_VISIT_PER_POSITION": "false",
 }
 ROLES = ("poll,deliver,schedule,audit,notify,console", "poll,deliver,schedule,receive")
 PATIENTS = 6

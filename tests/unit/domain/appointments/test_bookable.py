@@ -10,11 +10,13 @@ from medmost.domain.appointments.bookable import (
     Obstacle,
     Period,
     Visit,
+    absences_of,
     day_at,
     find_clash,
     find_obstacle,
     format_periods,
     is_routine_change,
+    local_time,
     terms_of,
 )
 
@@ -85,3 +87,14 @@ def test_booking_ends_with_a_released_sentence_and_a_note_with_the_reason(obstac
 )
 def test_patients_other_visit_prevents_a_booking(other: Visit, expected: Clash | None) -> None:
     assert find_clash(Visit(10, 20, "a"), [other], now=1) == expected
+
+
+def test_leave_closes_a_part_of_a_day_and_is_listed_as_an_absence() -> None:
+    leave = Period("1970-01-01T09:00:00", "1970-01-01T10:00:00")
+    schedule = {
+        "closed_periods": format_periods([leave, Period("1971-01-01")], [leave]),
+        "to_date": "1970-01-01",
+    }
+    obstacles = [find_obstacle(terms_of(schedule), local_time(hour * 3600)) for hour in (5, 6, 7)]
+    assert obstacles == [None, Obstacle.NO_RECEPTION, None]
+    assert absences_of(schedule) == [leave]

@@ -4,7 +4,7 @@ from datetime import date
 
 import pytest
 
-from medmost.domain.consents.consent_dates import latest_date, states_no_date
+from medmost.domain.consents.consent_dates import has_impossible_signing_date, latest_date, states_no_date
 from medmost.domain.consents.consent_papers import without_added_keys
 from medmost.domain.consents.consent_periods import misread_period, read_period
 
@@ -246,3 +246,8 @@ def test_named_year_starts_on_january_1(text: str, first_year: int | None) -> No
     assert period.starts_on == (first_year and date(first_year, 1, 1))
     assert period.includes(date(2027, 12, 20)) is (first_year is None)
     assert period.first_day is None, "it would count as the date of signing"
+
+
+def test_only_a_date_that_does_not_exist_is_impossible() -> None:
+    texts = ("№ 3 от 31.02.2026", "№ 3 от 28.02.2026", "№ 31.02.2026")
+    assert [has_impossible_signing_date(text) for text in texts] == [True, False, False]

@@ -121,7 +121,8 @@ async def test_merge_into_the_original_ends_the_hold_of_a_duplicate(tmp_path: Pa
         clinic.put(second)
         copies = await gosuslugi_docs(app, "policy")
         assert "ambiguous" in await app.states("policy")
-        assert await policy_at(app.context, app.database, app.systems[Side.EMIAS], POLICY) is None
+        card = await policy_at(app.context, app.database, app.systems[Side.EMIAS], POLICY)
+        assert (card is not None) == is_same_person
         clinic.put(second | {"active": False, "link": [{"type": "replaced-by", "other": ref("Patient/p")}]})
         assert await gosuslugi_docs(app, "policy") == copies
         assert ("ambiguous" in await app.states("policy")) != is_same_person

@@ -61,6 +61,7 @@ class DeliveryPart(msgspec.Struct):
     retries_since: float = 0.0  # the start of the retry period of a delivery that was queued as history
     # When each side became outdated, while its delivery is suspended until the source has been read again.
     outdated_since: dict[str, float] = {}
+    waiting_since: float = 0.0  # when Gosuslugi became outdated, if a document's wait restarts the delivery
 
 
 class Pair(msgspec.Struct, kw_only=True):

@@ -172,6 +172,7 @@ class DocumentState(DescribedEnum):
         _("REMD has received it, until REMD reports whether it is registered"),
     )
     REGISTERED = ("registered", _("it is permanently registered in REMD"))
+    WITHDRAWN = ("withdrawn", _("REMD's operator has withdrawn it, so Gosuslugi no longer shows it"))
     REFUSED = (
         "refused",
         _("REMD rejected it, until the record or the cause is fixed"),

@@ -11,10 +11,20 @@ from medmost.translation import gettext as _
 _WARNINGS: Final = {
     "delete": _("Deletes records in {system} ({kind}: {count})."),
     "overwrite": _("Overwrites data in {system} ({kind}: {count})."),
+    "cancel": _("Cancels bookings in {system} ({kind}: {count})."),
+    "retract": _(
+        "Retracts documents, which {system} cannot delete ({kind}: {count}). Each stays on display until a "
+        "doctor signs its canceling version, or REMD's operator withdraws it."
+    ),
 }
 _REPORTS: Final = {
     "delete": _("Being deleted in {system} ({kind}: {count})."),
     "overwrite": _("Being overwritten in {system} ({kind}: {count})."),
+    "cancel": _("Being canceled in {system} ({kind}: {count})."),
+    "retract": _(
+        "Still on display in {system} ({kind}: {count}). Each document gets a canceling version to sign, or "
+        "a task with a letter to REMD's operator."
+    ),
 }
 
 

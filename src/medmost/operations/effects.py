@@ -6,12 +6,14 @@ its transaction, and writes nothing if the digests differ.
 
 import hashlib
 from collections import Counter
-from collections.abc import Iterable, Sequence
-from typing import Final, Literal
+from collections.abc import Iterable, Mapping, Sequence
+from typing import Final, Literal, Protocol
 
 from msgspec import Struct, json
 
 from medmost.domain.errors import Fatal
+from medmost.domain.kinds import Ending, Kind
+from medmost.domain.record import Side
 from medmost.translation import EMPTY, Message, join
 from medmost.translation import gettext as _
 
@@ -19,13 +21,23 @@ ASK: Final = "?"
 """In `seen`, the prefix of a digest whose warning was not displayed. Alone, it stands for any effect."""
 
 
+Harm = Literal["delete", "overwrite", "cancel", "retract"]
+"""A booking through КУ ФЭР can only be canceled, and a document in РЭМД only retracted."""
+_INSTEAD_OF_DELETION: Final[dict[Ending, Harm]] = {Ending.STATUS: "cancel", Ending.VERSION: "retract"}
+
+
 class Damage(Struct, frozen=True, order=True):
     """The number of records of one kind that an operation deletes or overwrites in one system."""
 
-    does: Literal["delete", "overwrite"]
+    does: Harm
     system: str
     kind: str
     count: int = 1
+
+
+class _Mapped(Protocol):
+    @property
+    def kind(self) -> Kind: ...
 
 
 class Loss(Struct, frozen=True):
@@ -101,9 +113,20 @@ def combined(parts: Sequence[Effect]) -> Effect:
     )
 
 
+def as_channels_do(mappings: Mapping[str, _Mapped], parts: Iterable[Damage]) -> tuple[Damage, ...]:
+    """Return `total_damage`, in which each deletion at Gosuslugi is what its channel does instead."""
+
+    def harm(part: Damage) -> Harm:
+        if (part.does, part.system) != ("delete", Side.GOSUSLUGI) or part.kind not in mappings:
+            return part.does
+        return _INSTEAD_OF_DELETION.get(mappings[part.kind].kind.ending, part.does)
+
+    return total_damage(Damage(harm(part), part.system, part.kind, part.count) for part in parts)
+
+
 def total_damage(parts: Iterable[Damage]) -> tuple[Damage, ...]:
     """Add up the counts of each action, system and kind."""
-    counts = Counter[tuple[Literal["delete", "overwrite"], str, str]]()
+    counts = Counter[tuple[Harm, str, str]]()
     for part in parts:
         counts[part.does, part.system, part.kind] += part.count
     return tuple(Damage(*key, count) for key, count in sorted(counts.items()) if count)

@@ -112,7 +112,10 @@ SIMPLE: Final = (
     RetentionCategory("webhook_ids", "inbox", "at < ?", days=31),
     RetentionCategory("link_attempts", "link_attempt", "expires_at < ?"),
     RetentionCategory(
-        "registered_documents", "document", "state = 'registered' AND changed_at < ?", "documents"
+        "registered_documents",
+        "document",
+        "state IN ('registered', 'withdrawn') AND changed_at < ?",
+        "documents",
     ),
     # These are no longer needed: the registry is polled for a sent document for only a few weeks.
     RetentionCategory(

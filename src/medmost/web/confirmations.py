@@ -1,13 +1,13 @@
 """The confirmations that a page displays after an action. The `said` query parameter selects one."""
 
 import re
-from typing import Any, Final, Literal, cast
+from typing import Any, Final, cast
 
 from medmost.i18n.effects import describe_damage
 from medmost.i18n.labels import Choices, Label
 from medmost.i18n.names import Lang, Titles, kind_label
 from medmost.operations.base import WriteOperation
-from medmost.operations.effects import Damage, total_damage
+from medmost.operations.effects import Damage, Harm, total_damage
 from medmost.translation import verbatim
 
 CONFIRMATION_LABELS: Final = Choices(
@@ -87,7 +87,7 @@ CONFIRMATION_LABELS: Final = Choices(
 _WARNINGS: Final = frozenset(
     {"bulk_none", "bulk_partly", "code_none", "held_again", "nothing", "repair_partly"}
 )
-_DAMAGE: Final = re.compile(r"~(delete|overwrite)\.(gosuslugi|emias)\.(\w+)\.([0-9]{1,12})")
+_DAMAGE: Final = re.compile(r"~(delete|overwrite|cancel|retract)\.(gosuslugi|emias)\.(\w+)\.([0-9]{1,12})")
 _SKIPPED: Final = re.compile(r"~skipped\.([0-9]{1,12})")
 _SKIPPED_LABEL: Final = Label(
     "Records that changed after you saw them and were not sent: {count}. Review them again."
@@ -115,7 +115,7 @@ def describe_confirmation(parameter: str, lang: Lang, titles: Titles) -> tuple[s
     if wording not in CONFIRMATION_LABELS[lang]:
         return "", False
     damage = [
-        Damage(cast(Literal["delete", "overwrite"], does), system, kind, int(count))
+        Damage(cast(Harm, does), system, kind, int(count))
         for does, system, kind, count in _DAMAGE.findall(parameter)
         if kind_label(kind, titles) != verbatim(kind)  # a link must not put its own words on the page
     ]

@@ -19,7 +19,7 @@ from medmost.domain.reasons import (
 from medmost.domain.record import Observation, Reading, Side, SideState
 from medmost.domain.states import Hold, Presence
 from medmost.domain.summaries import apply_summary, summarize
-from medmost.domain.visibility import shows_wrong_copy
+from medmost.domain.visibility import may_show_wrong_copy
 from support.memory.app import mappings
 from support.pair_fields import pair_with
 
@@ -105,7 +105,7 @@ def test_details_of_reasons():
 
 def test_copy_of_a_restricted_record_is_wrong_even_before_its_withdrawal_is_queued():
     restricted = pair(emias=SideState(restricted=True), gosuslugi=SideState(presence=Presence.HERE))
-    assert shows_wrong_copy(restricted, "behind", "")
+    assert may_show_wrong_copy(restricted, "behind", "")
     assert blocked_state(restricted, has_consent=True) is None
 
 

@@ -10,7 +10,12 @@ from medmost.domain.reads.pair_part import Suspicion
 from medmost.domain.reasons import Reason
 from medmost.domain.record import BOTH, Observation, Problem, Reading, Side, SideState
 from medmost.domain.results.canceled_results import as_shown
-from medmost.domain.retractions import plan_cancellation_first, plan_for_display, plan_retractions
+from medmost.domain.retractions import (
+    plan_cancellation_first,
+    plan_ending,
+    plan_for_display,
+    plan_retractions,
+)
 from medmost.domain.states import Hold, Loss, Presence
 from medmost.domain.summaries import apply_summary, summarize, summary_of
 from medmost.domain.visibility import (
@@ -167,12 +172,14 @@ def test_copy_from_an_earlier_create_attempt_is_withdrawn(stored):
 
 
 def test_a_wrong_copy_counts_until_it_is_withdrawn():
-    assert shows_wrong_copy(delivered(RESULT, disowned=True), "no_consent", "")
-    assert shows_wrong_copy(delivered(RESULT, retraction="failed"), "refused", "")
-    assert shows_wrong_copy(delivered(RESULT), "invalid", "G")
-    assert not shows_wrong_copy(delivered(RESULT), "behind", "G")
-    assert not shows_wrong_copy(delivered(RESULT, disowned=True, gosuslugi=None), "ambiguous", "")
-    assert not shows_wrong_copy(delivered(RESULT, disowned=True, retraction="confirmed"), "ambiguous", "")
+    assert shows_wrong_copy(delivered(RESULT, disowned=True), RESULT, "no_consent", "")
+    assert shows_wrong_copy(delivered(RESULT, retraction="failed"), RESULT, "refused", "")
+    assert shows_wrong_copy(delivered(RESULT), RESULT, "invalid", "G")
+    assert not shows_wrong_copy(delivered(RESULT), RESULT, "behind", "G")
+    assert not shows_wrong_copy(delivered(RESULT, disowned=True, gosuslugi=None), RESULT, "ambiguous", "")
+    assert not shows_wrong_copy(
+        delivered(RESULT, disowned=True, retraction="confirmed"), RESULT, "ambiguous", ""
+    )
 
 
 @pytest.mark.parametrize(
@@ -312,3 +319,36 @@ def test_unsent_record_has_a_task_only_if_a_citizen_is_concerned(flags, has_task
     pair.put(Side.GOSUSLUGI, SideState())
     assert not opens_no_task(pair, VISIT)
     assert opens_no_task(pair, through_fer) != has_task
+
+
+DOCUMENT, BOOKING = replace(RESULT, channel="remd"), replace(VISIT, channel="fer")
+DELETION = {Side.GOSUSLUGI: PlannedWrite("delete", {})}
+
+
+@pytest.mark.parametrize(
+    ("kind", "changes", "write"),
+    [
+        (RESULT, {}, "delete"),
+        (DOCUMENT, {}, CANCELED_COPY),
+        (DOCUMENT, {"holds": {Hold.REASSIGNED}}, "delete"),
+        (DOCUMENT, {"gosuslugi": CANCELLED}, None),
+    ],
+)
+def test_only_a_patients_own_document_ends_with_a_canceling_version(kind, changes, write):
+    planned = plan_ending(delivered(kind, emias=None, **changes), kind, DELETION).get(Side.GOSUSLUGI)
+    assert (planned and (planned.fields or planned.op)) == write
+
+
+@pytest.mark.parametrize("stored", [True, False])
+@pytest.mark.parametrize("disowned", [False, True])
+def test_canceling_version_is_wrong_only_if_it_is_another_persons(stored, disowned):
+    pair = delivered(DOCUMENT, emias=CANCELLED, gosuslugi=CANCELLED, stored=stored, disowned=disowned)
+    pair.emias.restricted = True
+    assert shows_wrong_copy(pair, DOCUMENT, "in_sync", "") is disowned
+    assert bool(outcome(pair, DOCUMENT)[1]) is disowned
+
+
+def test_restriction_makes_no_booking_through_fer_wrong():
+    pair = delivered(VISIT)
+    pair.emias.restricted = True
+    assert [shows_wrong_copy(pair, kind, "in_sync", "") for kind in (VISIT, BOOKING)] == [True, False]

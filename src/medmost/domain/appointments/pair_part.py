@@ -16,6 +16,15 @@ class Decline(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     was_delete: bool = False
 
 
+class Move(msgspec.Struct, frozen=True):
+    """The new time and place of an upcoming visit whose booking Gosuslugi cannot move, in Unix time."""
+
+    booked_for: float
+    start: float
+    clinic: str = ""
+    is_told: bool = False  # somebody has confirmed a call about this time and place
+
+
 class BookingPart(msgspec.Struct):
     """The citizen's requests about an appointment, and the answers that medmost has given or still owes."""
 
@@ -28,4 +37,5 @@ class BookingPart(msgspec.Struct):
     is_settled: bool = False  # the portal's record asks for nothing (`requests`)
     is_new_booking: bool = False  # the citizen booked it while medmost was in use, so it is not history
     lost_booking_until: float = 0.0  # the hub shows a booking that medmost has lost (`lost_bookings`)
+    move: Move | None = None
     former_copy_of: int | None = None  # the pair that had replaced this booking before a restore revived it

@@ -3,7 +3,7 @@
 The agreed value is the pair's baseline. If a record's values are not stored, its summary stands in for them.
 """
 
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from medmost.domain.appointments.answers import is_own_ending
 from medmost.domain.appointments.table import (
@@ -22,6 +22,9 @@ from medmost.domain.pair import Pair
 from medmost.domain.record import Fields, Sent, Side, SideState
 from medmost.domain.states import Presence
 from medmost.domain.summaries import digest_of, is_unconfirmed, summary_of
+
+MOVED: Final = "Перенесена"
+"""The member of a stored booking that marks a move which was reported as a cancellation."""
 
 
 class Situation(NamedTuple):
@@ -109,6 +112,11 @@ def shows_reason(kind: Kind, copy: SideState) -> bool:
     """Return whether medmost has ended a portal booking, which now only tells the citizen why."""
     summary = summary_of(kind, copy)
     return summary is not None and summary.is_own_ending
+
+
+def is_reported_move(copy: SideState) -> bool:
+    """Return whether КУ ФЭР shows a booking as canceled, because the clinic has moved its visit."""
+    return bool((copy.doc or {}).get(MOVED))
 
 
 def unknown_sides(pair: Pair, kind: Kind, *, is_linked: bool) -> list[Side]:

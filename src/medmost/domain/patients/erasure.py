@@ -8,8 +8,8 @@ from typing import Final
 from msgspec.structs import replace
 
 from medmost.domain.appointments.pair_part import BookingPart
-from medmost.domain.appointments.values import last_agreed
-from medmost.domain.kinds import Kind
+from medmost.domain.appointments.values import is_reported_move, last_agreed
+from medmost.domain.kinds import Ending, Kind
 from medmost.domain.pair import Pair
 from medmost.domain.patients.pair_part import ErasedCopy, OwnershipPart
 from medmost.domain.reasons import WRONG_COPY, Reason, reasons_of
@@ -38,8 +38,8 @@ def has_wrong_copy(pair: Pair, kind: Kind, state: str, behind: str, now: float) 
     """Return whether Gosuslugi displays a copy that must be withdrawn if no new data may be sent."""
     if not (kind.personal and is_on_display(pair)):
         return False
-    is_wrong = shows_wrong_copy(pair, state, behind) or (pair.ownership.disputed and was_synchronized(pair))
-    return is_wrong or _needs_retraction(pair, kind, now)
+    is_reported = pair.ownership.disputed and was_synchronized(pair)
+    return is_reported or shows_wrong_copy(pair, kind, state, behind) or _needs_retraction(pair, kind, now)
 
 
 def needs_operator(pair: Pair, kind: Kind, state: str, behind: str, now: float) -> bool:
@@ -64,9 +64,14 @@ def visit_without_values(pair: Pair, kind: Kind) -> Pair:
         kind=pair.kind,
         holds=pair.holds | {Hold.IDENTITY} if pair.ownership.owner_unclear else set(pair.holds),
         retraction=pair.retraction,
-        booking=BookingPart(has_notice=pair.booking.has_notice, is_settled=pair.booking.is_settled),
+        booking=BookingPart(
+            has_notice=pair.booking.has_notice,
+            is_settled=pair.booking.is_settled,
+            move=pair.booking.move and replace(pair.booking.move, clinic=""),
+        ),
     )
-    for side in BOTH:
+    # A moved booking has ended at КУ ФЭР, so only its visit and its call remain.
+    for side in (Side.EMIAS,) if is_reported_move(pair.gosuslugi) else BOTH:
         state = pair.side(side)
         summary = summary_of(kind, state)
         agreed = last_agreed(kind, state).slot
@@ -98,6 +103,6 @@ def removal_of(id_: int, kind: Kind, copy: ErasedCopy) -> Pair:
         gosuslugi=SideState(ref=copy.ref, version=copy.version, presence=Presence.HERE, create_sent=True),
         emias=SideState(presence=Presence.GONE),
         holds={Hold.REASSIGNED},
-        retraction="failed" if kind.channel == "remd" or copy.needs_operator else None,
+        retraction="failed" if kind.ending is Ending.VERSION or copy.needs_operator else None,
         ownership=OwnershipPart(erased_copy=copy),
     )

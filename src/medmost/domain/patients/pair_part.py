@@ -1,10 +1,9 @@
 """What a pair remembers about the person to whom its record belongs."""
 
-from typing import NamedTuple
-
 import msgspec
 
 from medmost.domain.record import Side
+from medmost.domain.results.pair_part import RegistryEntry
 
 
 class Filing(msgspec.Struct, frozen=True, array_like=True):
@@ -14,13 +13,6 @@ class Filing(msgspec.Struct, frozen=True, array_like=True):
     earliest: int
     latest: int
     decided_assignment: int | None = None  # an operator decided that the record belongs to its person
-
-
-class RegistryEntry(NamedTuple):
-    """The two numbers of a document in РЭМД."""
-
-    number: str
-    uid: str
 
 
 class ErasedCopy(msgspec.Struct, frozen=True):

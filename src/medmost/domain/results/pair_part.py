@@ -2,6 +2,7 @@
 
 from datetime import datetime
 from enum import Enum
+from typing import NamedTuple
 
 import msgspec
 
@@ -52,6 +53,33 @@ class Shown(msgspec.Struct, frozen=True, array_like=True):
         return self.findings is not None or self.difference is not None
 
 
+class RegistryEntry(NamedTuple):
+    """The two numbers of a document in РЭМД."""
+
+    number: str
+    uid: str
+
+
+class SetContent(Enum):
+    """What Gosuslugi showed of a document when its patient was erased. The value is stored."""
+
+    RECORD = "record"
+    CANCELLATION = "cancellation"
+    WRONG = "wrong"
+    NOTHING = "nothing"  # it was withdrawn, or its first registration was unconfirmed
+
+
+class ErasedSet(msgspec.Struct, frozen=True):
+    """The identity of a document whose files an erasure has destroyed. It has no value and no name."""
+
+    version: int  # the last one that was submitted
+    content: SetContent
+    source: str | None  # the record's ID at the clinic, or None if it was moved to another patient
+    made_from: int = -1  # the version of that record, if the document stated it
+    documents: tuple[RegistryEntry, ...] = ()
+    clinic: str = ""
+
+
 class ResultPart(msgspec.Struct):
     """What the citizen was shown of a result, and how the result has changed since."""
 
@@ -64,3 +92,4 @@ class ResultPart(msgspec.Struct):
     keeps_copy: bool = False
     # When the record got another doctor, until that doctor's document is registered.
     doctor_changed_at: float = 0.0
+    erased_set: ErasedSet | None = None  # the pair continues it

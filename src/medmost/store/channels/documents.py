@@ -8,7 +8,7 @@ from typing import Any
 import msgspec
 
 from medmost.crypto.cipher import Cipher
-from medmost.domain.record import Doc
+from medmost.domain.record import Doc, Fields
 from medmost.domain.states import DocumentState, PairState
 from medmost.store.filters import RecordFilter
 from medmost.store.records import counts, estimates
@@ -68,6 +68,7 @@ class DocumentContents(msgspec.Struct, frozen=True, kw_only=True):
     is_version_forbidden: bool = False  # РЭМД accepts no new version of the document
     source: DocumentSource | None = None  # release 0.10.0 stored none
     inputs: bytes = b""  # a hash of a rendering and its inputs, so that it need not be repeated
+    header: Fields | None = None  # the values for a canceling version, besides `record`
     rules: str = ""  # the digest of the ministry's package that the file has passed
 
 
@@ -256,6 +257,19 @@ def is_signed(tx: Transaction, pair: int) -> bool:
     """Return whether a record has a document that is signed, but not sent yet."""
     query = "SELECT 1 FROM document WHERE pair = ? AND state || '' = 'signed' LIMIT 1"
     return tx.execute(query, (pair,)).fetchone() is not None
+
+
+def last_submitted_version(tx: Transaction, pair: int) -> int:
+    states = "('sent', 'registered', 'withdrawn')"
+    query = f"SELECT MAX(version) FROM document WHERE pair = ? AND state || '' IN {states}"
+    return int(tx.execute(query, (pair,)).fetchone()[0] or 0)
+
+
+def unsigned_since(tx: Transaction, pair: int) -> float | None:
+    """Return when the file that awaits a record's doctor was made, or None if there is none."""
+    query = "SELECT MIN(made_at) FROM document WHERE pair = ? AND state || '' = 'unsigned'"
+    made_at: float | None = tx.execute(query, (pair,)).fetchone()[0]
+    return made_at
 
 
 def of_pair(tx: Transaction, cipher: Cipher, pair: int) -> list[StoredDocument]:

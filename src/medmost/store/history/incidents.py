@@ -5,6 +5,7 @@ from math import inf
 
 import msgspec
 
+from medmost.domain.record import Side
 from medmost.domain.routes import RouteName
 from medmost.store import settings
 from medmost.store.history import monthly_counts
@@ -58,8 +59,9 @@ def record_event(tx: Transaction, at: float, event: str, *, system: str, kind: s
         code_filter = " AND code = ?" if code else ""
         parameters = (at, CLOSING_EVENTS[event], *scope, *([code] if code else []))
         ended = tx.execute(f"{query}{code_filter} RETURNING since", parameters).fetchall()
-        if ended and event == "reachable":  # workers can report one outage with different codes
-            monthly_counts.add_outage(tx, system, min(row[0] for row in ended), at)
+        # Workers can report one outage with different codes.
+        if ended and (name := {"reachable": system, f"{RouteName.REMD}-ok": RouteName.REMD}.get(event)):
+            monthly_counts.add_outage(tx, name, min(row[0] for row in ended), at)
         return
     is_lasting = event in ONGOING_EVENTS
     update = (
@@ -108,9 +110,10 @@ def last_confirmed_at(tx: Transaction, incident: StoredIncident) -> float:
 
 
 def outage_start(tx: Transaction, system: str) -> float | None:
-    """Return the time at which the current outage of a system started, or None if none is recorded."""
-    query = "SELECT MIN(since) FROM trouble WHERE until IS NULL AND event = 'unreachable' AND system = ?"
-    start: float | None = tx.execute(query, (system,)).fetchone()[0]
+    """Return the time at which the current outage of a system or of РЭМД started, or None."""
+    query = "SELECT MIN(since) FROM trouble WHERE until IS NULL AND event = ? AND system = ?"
+    scope = (system, Side.GOSUSLUGI.value) if system == RouteName.REMD else ("unreachable", system)
+    start: float | None = tx.execute(query, scope).fetchone()[0]
     return start
 
 

@@ -43,7 +43,10 @@ class Figure(StrEnum):
 
 
 class Key(NamedTuple):
-    """A counter of one month. For deliveries, `within` is the upper bound of their delay in seconds."""
+    """A counter of one month. For deliveries, `within` is the upper bound of their delay in seconds.
+
+    For documents, `kind` is their edition.
+    """
 
     figure: str
     system: str = ""

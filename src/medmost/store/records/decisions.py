@@ -5,14 +5,14 @@ from typing import Literal
 
 import msgspec
 
-from medmost.domain.appointments.pair_part import Decline
+from medmost.domain.appointments.pair_part import Decline, Move
 from medmost.domain.organizations.pair_part import HiddenCause
 from medmost.domain.pair import Pair, PendingDecision, Rejection
 from medmost.domain.patients.pair_part import ErasedCopy, Filing
 from medmost.domain.reads.pair_part import Retained, Suspicion
 from medmost.domain.record import Fields, Side
 from medmost.domain.requests.pair_part import Applicant
-from medmost.domain.results.pair_part import Correction, Shown
+from medmost.domain.results.pair_part import Correction, ErasedSet, Shown
 from medmost.domain.safety_stops import FieldFlip
 from medmost.domain.states import Hold
 
@@ -82,6 +82,9 @@ class Decisions(msgspec.Struct, rename=_STORED_NAMES, omit_defaults=True):
     lost_booking_until: float = 0.0
     outdated_since: dict[str, float] = {}
     former_copy_of: int | None = None
+    move: Move | None = None
+    erased_set: ErasedSet | None = None
+    waiting_since: float = 0.0
 
     @property
     def applicant(self) -> Applicant:

@@ -14,20 +14,21 @@ from medmost.domain.patients.erasure import (
     removal_of,
     visit_without_values,
 )
-from medmost.domain.patients.pair_part import ErasedCopy, RegistryEntry
+from medmost.domain.patients.pair_part import ErasedCopy
 from medmost.domain.record import BOTH, Side
-from medmost.domain.states import DocumentState
 from medmost.store import erasure
-from medmost.store.channels import documents
 from medmost.store.records import pairs, refs
 from medmost.store.records.indexes import clinics
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction, lock_exclusive
+from medmost.sync.matching.erased_sets import retain_set
 from medmost.sync.pairs.context import Context
-from medmost.sync.pairs.indexes.clinics import clinic_of
+from medmost.sync.pairs.indexes.clinics import known_clinic
 from medmost.sync.pairs.patients.erased_pairs import check_later
+from medmost.sync.pairs.registered_documents import registry_entries
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
+from medmost.sync.pairs.working_set import WorkingSet
 
 
 class Unfinished(NamedTuple):
@@ -37,34 +38,30 @@ class Unfinished(NamedTuple):
     wrong_copies: dict[int, ErasedCopy]
 
 
+def _records_of(work: WorkingSet, patients: Collection[bytes]) -> list[PairRow]:
+    kinds = [name for name, mapping in work.context.mappings.items() if mapping.kind.personal]
+    return pairs.without_locks(work.tx, work.context.cipher, pairs.ids_of_patients(work.tx, patients, kinds))
+
+
 def find_unfinished(tx: Transaction, context: Context, patients: Collection[bytes]) -> Unfinished:
     now = context.clock.now()
-    kinds = [name for name, mapping in context.mappings.items() if mapping.kind.personal]
     found = Unfinished([], {})
-    for row in pairs.without_locks(tx, context.cipher, pairs.ids_of_patients(tx, patients, kinds)):
+    work = WorkingSet(tx, context)
+    for row in _records_of(work, patients):
         kind = context.declared_kind(row.pair.kind)
         if is_upcoming_visit(row.pair, kind, now):
             found.visits.append(row)
         elif has_wrong_copy(row.pair, kind, row.state, row.behind, now):
-            found.wrong_copies[row.pair.id] = row.pair.ownership.erased_copy or _describe(
-                tx, context, row, patients
-            )
+            found.wrong_copies[row.pair.id] = row.pair.ownership.erased_copy or _describe(work, row)
     return found
 
 
-def _describe(tx: Transaction, context: Context, row: PairRow, patients: Collection[bytes]) -> ErasedCopy:
+def _describe(work: WorkingSet, row: PairRow) -> ErasedCopy:
     pair = row.pair
-    ref = pair.gosuslugi.ref or ""
-    kind = context.declared_kind(pair.kind)
-    is_document = kind.channel == "remd" and ref.isdecimal()
-    entries = [
-        RegistryEntry(document.contents.emdr_id, document.uid)
-        for document in (documents.of_pair(tx, context.cipher, int(ref)) if is_document else ())
-        if document.state is DocumentState.REGISTERED and document.patient in patients
-    ]
-    clinic = clinic_of(row) or clinics.of_pairs(tx, [pair.id]).get(pair.id, "")
-    is_manual = needs_operator(pair, kind, row.state, row.behind, context.clock.now())
-    return ErasedCopy(pair.kind, ref, pair.gosuslugi.version, clinic, tuple(entries), is_manual)
+    copy = pair.gosuslugi
+    is_manual = needs_operator(pair, work.context.declared_kind(pair.kind), row.state, row.behind, work.now)
+    entries = registry_entries(work, row)
+    return ErasedCopy(pair.kind, copy.ref or "", copy.version, known_clinic(work.tx, row), entries, is_manual)
 
 
 def erase(
@@ -73,6 +70,9 @@ def erase(
     """Erase a patient. Return the erasure markers and the wrong copies, which the recovery log needs."""
     lock_exclusive(tx)
     visits, wrong_copies = find_unfinished(tx, context, patients)
+    stored = WorkingSet(tx, context)
+    for row in _records_of(stored, patients):
+        retain_set(stored, row, is_wrong=row.pair.id in wrong_copies)
     ids = [row.pair.id for row in visits]
     # A moved visit's original has the pair's origin ID, so it would look like a second record if forgotten.
     visit_refs = refs.rows_of_pairs(tx, ids)

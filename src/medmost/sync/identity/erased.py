@@ -6,26 +6,11 @@ match, the time before the new holder belongs to an unknown person.
 
 from collections.abc import Iterable
 
-from msgspec.structs import replace
-
-from medmost.crypto.cipher import Cipher
 from medmost.domain.patients.attribution import FIRST_HOLDER, OPEN, Assignment, is_same
-from medmost.domain.patients.identity import Person
 from medmost.domain.record import BOTH
-from medmost.store.records.patients import number_assignments, patients
-from medmost.sync.pairs.patients.policy_identity import person_on
+from medmost.store.records.patients import number_assignments
+from medmost.sync.pairs.patients.erased_pairs import holders_of, is_of_other_erased_patient
 from medmost.sync.pairs.working_set import WorkingSet
-
-
-def is_of_other_erased_patient(cipher: Cipher, number: bytes | None, person: Person | None) -> bool:
-    """Return whether a number was erased, and this person is not known to be the erased patient."""
-    if person is None or number is None or not cipher.was_erased(number):
-        return False
-    # ESIA can know a SNILS that was missing from the erased policy.
-    indexes = (
-        number_assignments.person_index(cipher, form) for form in (person, replace(person, snils=None))
-    )
-    return not any(index and cipher.was_erased(index) for index in indexes)
 
 
 def restore_history(work: WorkingSet, numbers: Iterable[bytes]) -> None:
@@ -35,13 +20,10 @@ def restore_history(work: WorkingSet, numbers: Iterable[bytes]) -> None:
     for number in sorted(filter(cipher.was_erased, numbers)) if cipher.has_erasures else ():
         periods = number_assignments.take_periods(work.tx, cipher, number)
         history = work.numbers.history(number)
-        link = work.link(number)
-        policies = work.open_pairs(patients.policies_by_number(work.tx, [number]).get(number, ()))
-        holders = [link.holder if link else None, *(person_on(context, row) for row in policies)]
         if not any(item.start == FIRST_HOLDER and not item.pair for item in history) and any(
             is_of_other_erased_patient(cipher, number, holder)
             and not any(is_same(holder, item.person) for item in history)
-            for holder in holders
+            for holder in holders_of(work, number)
         ):
             periods += [(side, FIRST_HOLDER, OPEN) for side in BOTH]
         for side, start, end in periods:

@@ -89,6 +89,7 @@ def dismiss(work: UnitOfWork, ids: Collection[int]) -> None:
     """Remove records from the tasks that only inform, until their cause occurs again."""
     for row in work.open_pairs(ids):
         row.pair.result.has_unseen_note = False
+        row.pair.booking.move = row.pair.booking.move and replace(row.pair.booking.move, is_told=True)
         row.pair.request.end_tasks()
         replan(work, row)
 

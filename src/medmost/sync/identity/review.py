@@ -5,8 +5,8 @@ from collections.abc import Iterable, Mapping
 from medmost.domain.patients.attribution import all_same, is_contested
 from medmost.domain.states import Hold
 from medmost.store.records.patients import patients
-from medmost.sync.identity.erased import is_of_other_erased_patient
 from medmost.sync.identity.first_assignments import number_on
+from medmost.sync.pairs.patients.erased_pairs import is_of_other_erased_patient
 from medmost.sync.pairs.patients.owners import would_expose_records
 from medmost.sync.pairs.patients.policy_identity import PolicySnapshot, is_deleted, person_on
 from medmost.sync.pairs.replan import replan, report_shared_number

@@ -11,8 +11,9 @@ from medmost.store.records import counterparts
 from medmost.store.records.consents import links
 from medmost.store.records.patients import erased_records, number_assignments, patients
 from medmost.store.records.patients.erased_records import ErasedRecordId
-from medmost.sync.identity.erased import is_of_other_erased_patient
+from medmost.sync.matching.erased_sets import continue_sets, find_sets
 from medmost.sync.pairs.context import MappedObservation
+from medmost.sync.pairs.patients.erased_pairs import is_of_other_erased_patient
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 
 
@@ -37,7 +38,9 @@ def block_if_erased(work: UnitOfWork, record: MappedObservation) -> bool:
         snils = str(record.reading.fields.get("snils"))
         if links.query_linked_patients(tx, patients.with_snils(tx, cipher, snils))():
             # The patient has linked another of their policies since the erasure.
+            sets = find_sets(tx, work.context, patient)
             erased_records.request_reads(tx, cipher, patient)
+            continue_sets(work, patient, sets)
             return False
         if is_of_other_erased_patient(cipher, patient, person_of(record.reading.fields)):
             number_assignments.retain_periods(tx, cipher, patient, [(observation.side, UNKNOWN_START, OPEN)])

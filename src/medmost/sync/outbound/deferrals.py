@@ -3,6 +3,7 @@
 from medmost.domain.merge import PlannedWrite
 from medmost.domain.reads.rereads import MAX_WAIT_SECONDS
 from medmost.domain.record import Side
+from medmost.domain.results.marks import RESULT
 from medmost.domain.states import DeliveryState, Presence
 from medmost.domain.wait_reasons import WaitReason
 from medmost.store.channels import documents
@@ -67,7 +68,8 @@ def defers_write(claim: Claim, plan: Plan, polls: FirstPolls) -> bool:
     write = plan.merged.writes[claim.side]
     op = write.op
     # An operator let an update pass a safety stop, and the source record was deleted afterward.
-    if op == "delete" and _revoke_exemption(claim):
+    is_deletion = op == "delete" or _is_deleted_result(claim)
+    if is_deletion and _revoke_exemption(claim):
         return True
     # A system has renamed or lost a field that this write needs (rule: held-field).
     if not plan.retracts and must_wait(claim.work, claim.row.pair, claim.side, write):
@@ -105,6 +107,11 @@ def defers_for_consent(claim: Claim, plan: Plan) -> bool:
     if reason is not None:
         claim.postpone(CONSENT_RETRY_SECONDS, reason)
     return reason is not None
+
+
+def _is_deleted_result(claim: Claim) -> bool:
+    """Return whether a write can only be the canceling version of a document."""
+    return claim.row.pair.kind == RESULT and claim.row.pair.emias.presence == Presence.GONE
 
 
 def _revoke_exemption(claim: Claim) -> bool:

@@ -72,9 +72,14 @@ def handle_rejected_retraction(attempt: Attempt, sent: Sent) -> None:
 
 
 def fail_retraction(attempt: Attempt) -> None:
-    """Ask an operator to have a copy withdrawn by other means."""
-    attempt.pair.retraction = "failed"
+    """End a retraction that the system has not made."""
+    leave_to_operator(attempt)
     attempt.target.sent = None
     attempt.target.must_recreate = False  # the copy remains, so a later correction updates it
-    attempt.work.emit_event("not-withdrawn", attempt.side.value, attempt.pair.kind, NOT_WITHDRAWN)
     attempt.finish()
+
+
+def leave_to_operator(attempt: Attempt) -> None:
+    """Ask an operator to have a copy withdrawn by other means."""
+    attempt.pair.retraction = "failed"
+    attempt.work.emit_event("not-withdrawn", attempt.side.value, attempt.pair.kind, NOT_WITHDRAWN)

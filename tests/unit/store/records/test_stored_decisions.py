@@ -78,6 +78,11 @@ STORED = {
     "former_copy_of": 8,
 }
 """What release 0.12.0 stores for a pair in which every field is set."""
+ADDED = {
+    "move": {"booked_for": 1.0, "start": 2.0},
+    "erased_set": {"version": 2, "content": "record", "source": "r1"},
+    "waiting_since": 24.0,
+}
 
 
 def unpacked(body):
@@ -92,7 +97,7 @@ def test_released_decisions_are_saved_again_unchanged():
 
 @pytest.mark.parametrize("name", PARTS)
 def test_every_field_of_a_part_is_loaded(name):
-    pair, _ = unpacked(msgspec.msgpack.encode(STORED))
+    pair, _ = unpacked(msgspec.msgpack.encode(STORED | ADDED))
     loaded, default = (msgspec.structs.asdict(part) for part in (getattr(pair, name), PARTS[name]()))
     assert [field for field in loaded if loaded[field] == default[field]] == []
 

@@ -50,7 +50,7 @@ EXPECTED = {
     },
     "remd-186": {
         "moved": (NOTHING, NOTHING),
-        "deleted": (NOTHING, NOTHING),
+        "deleted": (CANCELLED, NOTHING),
         "cancelled": (CANCELLED, CANCELLED),
         "restricted": (NOTHING, NOTHING),
         "disputed": (NOTHING, NOTHING),
@@ -67,7 +67,6 @@ EXPECTED = {
 # What the citizen is warned of, because the channel cannot withdraw a document: wrong copies, listed records.
 WARNED = {
     ("remd-186", "moved"): (1, 0),
-    ("remd-186", "deleted"): (1, 0),
     ("remd-75", "cancelled"): (0, 1),
 }
 
@@ -253,7 +252,7 @@ async def test_deletion_withholds_no_file_while_it_is_suspected_or_stopped(tmp_p
         assert await channel.shows() == SHOWN
         await release_stops(env)
         await channel.settle()
-        assert await channel.shows() == NOTHING
+        assert await channel.shows() == CANCELLED
 
 
 @pytest.mark.parametrize("edition", ["75", "186"])

@@ -18,6 +18,7 @@ class ErasureCertificate(msgspec.Struct, kw_only=True):
         clear_from: The date from which no other backup exposes the data.
         history: Journal entries, oldest first.
         wrong_copies: The copies that Gosuslugi must still stop displaying.
+        upcoming_visits: The number of erased visits whose IDs and times are retained until their day.
     """
 
     id: str
@@ -34,6 +35,7 @@ class ErasureCertificate(msgspec.Struct, kw_only=True):
     clear_from: datetime
     history: list[str]
     wrong_copies: list[str] = []
+    upcoming_visits: int = 0
 
 
 def render_certificate(certificate: ErasureCertificate) -> str:
@@ -55,6 +57,7 @@ def render_certificate(certificate: ErasureCertificate) -> str:
         "Уничтоженные данные (записей в базе данных):",
         *(f"  {kind}: {count}" for kind, count in certificate.records.items()),
         f"  согласия и подключения: {len(certificate.consents)}",
+        f"Из них предстоящих приёмов: {certificate.upcoming_visits}. Что хранится о них, указано ниже.",
         "Способ: строки базы удалены, ключ, которым были зашифрованы данные субъекта, уничтожен.",
         "",
         f"Резервные копии базы данных: с {clear_from:%d.%m.%Y} ни одна не позволяет",
@@ -85,8 +88,11 @@ def render_certificate(certificate: ErasureCertificate) -> str:
         "  идентификаторы записей субъекта в ЕМИАС и на Госуслугах, без содержимого записей, чтобы",
         "  возобновить синхронизацию после нового согласия. Они зашифрованы ключом, производным от номера",
         "  полиса; для расшифровки нужны и ключ шифрования базы, и номер полиса;",
+        "  зашифрованные так же номера и версии его документов в РЭМД и OID их поликлиники, чтобы после",
+        "  нового согласия документы не появились на Госуслугах дважды;",
         "  до конца дня каждого предстоящего приёма, в том числе нового: его идентификаторы, время начала",
-        "  и хеши полиса и слота, чтобы передать отмену и отклонить запись, которой нет в поликлинике.",
+        "  (если он перенесён, то и прежнее) и хеши полиса и слота, чтобы передать отмену и отклонить",
+        "  запись, которой нет в поликлинике.",
         "  В это время для расшифровки идентификаторов достаточно ключа шифрования базы;",
         "  медицинские документы в ЕМИАС и на Госуслугах: ими распоряжаются операторы этих систем.",
         "",

@@ -230,6 +230,7 @@ def _build_certificate(tx: Transaction, app: App, request: ErasePerson) -> Erasu
         {entry for pair in known for entry in journal.pair_history(tx, pair, MAX_HISTORY_ENTRIES)}, key=_at
     )
     since = erasure.since(tx)
+    unfinished = find_unfinished(tx, app.context, scope.numbers)
     return ErasureCertificate(
         id=f"{datetime.fromtimestamp(now, UTC):%Y%m%d}-{app.context.new_correlation_id()}",
         at=datetime.fromtimestamp(now, UTC),
@@ -247,7 +248,8 @@ def _build_certificate(tx: Transaction, app: App, request: ErasePerson) -> Erasu
         open_copies=datetime.fromtimestamp(now if since is None else since, UTC) if since != 0.0 else None,
         clear_from=datetime.fromtimestamp(now, UTC) + timedelta(days=COPIES_DAYS),
         history=history,
-        wrong_copies=_wrong_copies(app, find_unfinished(tx, app.context, scope.numbers)),
+        wrong_copies=_wrong_copies(app, unfinished),
+        upcoming_visits=len(unfinished.visits),
     )
 
 

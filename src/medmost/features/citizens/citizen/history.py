@@ -5,8 +5,10 @@ from typing import Final
 
 import msgspec
 
+from medmost.domain.appointments.values import is_reported_move
 from medmost.domain.kinds import Kind
 from medmost.domain.pair import Pair
+from medmost.domain.patients.identity import Person
 from medmost.domain.reasons import NO_FIRST_COPY, Reason, reasons_of
 from medmost.domain.record import POLICY, Fields, Side
 from medmost.domain.results.canceled_results import as_shown, is_canceled_result
@@ -19,7 +21,6 @@ from medmost.domain.wait_reasons import WaitReason
 from medmost.features.citizens.citizen.policies import PolicyChoice
 from medmost.features.citizens.links.matching import person_of_holder
 from medmost.features.daily_work.status.schemas import Status
-from medmost.features.federal.booking.citizen_visits import MOVED
 from medmost.features.federal.documents.edition_choice import EditionCatalog
 from medmost.features.federal.documents.visibility import portal_catalog
 from medmost.store.channels import documents
@@ -178,11 +179,15 @@ def policy_rows(tx: Transaction, context: Context, choice: PolicyChoice) -> list
     """Return the citizen's own policy records, which are stored and synchronized without a link."""
     if choice.obstacle or not (choice.verified or choice.link):
         return []
-    work = WorkingSet(tx, context)
-    viewer = person_of_holder(choice.holder, choice.number)
     index = links.patient_index(context.cipher, choice.number)
-    ids = [id_ for number in sorted(work.group(index)) for id_ in pairs.ids_of_patient(tx, number, [POLICY])]
-    rows = sorted(context.load_pairs(tx, ids).values(), key=lambda row: row.patient_index != index)
+    return own_policies(WorkingSet(tx, context), index, person_of_holder(choice.holder, choice.number))
+
+
+def own_policies(work: WorkingSet, index: bytes, viewer: Person) -> list[PairRow]:
+    """Return the policies with a number that certainly describe the viewer."""
+    numbers = sorted(work.group(index))
+    ids = [id_ for number in numbers for id_ in pairs.ids_of_patient(work.tx, number, [POLICY])]
+    rows = sorted(work.context.load_pairs(work.tx, ids).values(), key=lambda row: row.patient_index != index)
     return [row for row in rows if authorize(work, index, row.pair, viewer=viewer) is Access.ALLOWED]
 
 
@@ -215,7 +220,11 @@ def describe(
             state = "checked"
         is_outdated = state != "both" and _is_copy_outdated(work, row, catalog)
         is_outdated |= bool(finding and finding.exposed)
-        if state == "both" and _was_moved(row.pair) and is_shown_as_canceled(definition, row.pair):
+        if (
+            state == "both"
+            and is_reported_move(row.pair.gosuslugi)
+            and is_shown_as_canceled(definition, row.pair)
+        ):
             state = "moved"
         warning = _warning(definition, row, is_outdated=is_outdated)
         edition = documents.registered_edition(tx, row.pair.id) if state == "registered" else None
@@ -257,11 +266,7 @@ def may_be_seen(tx: Transaction, pair: Pair, catalog: EditionCatalog) -> bool:
 
 def shows_cancellation(kind: Kind, pair: Pair) -> bool:
     """Return whether Gosuslugi displays a record as canceled. FER reports a moved visit in this way too."""
-    return is_cancelled(kind, pair.gosuslugi) or _was_moved(pair)
-
-
-def _was_moved(pair: Pair) -> bool:
-    return bool((pair.gosuslugi.doc or {}).get(MOVED))
+    return is_cancelled(kind, pair.gosuslugi) or is_reported_move(pair.gosuslugi)
 
 
 def is_shown_as_canceled(kind: Kind, pair: Pair) -> bool:
@@ -277,7 +282,7 @@ def _warning(kind: Kind, row: PairRow, *, is_outdated: bool) -> str:
             return "canceling" if "E" in row.behind else "shown_canceled"
         return "moved" if kind.has_initial_status(pair.emias.current or {}) else ""
     if not is_outdated:
-        return ""
+        return "moved" if pair.booking.move else ""
     return "canceled" if is_cancelled(kind, pair.emias) and not shows_cancellation(kind, pair) else "outdated"
 
 

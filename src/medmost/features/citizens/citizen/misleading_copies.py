@@ -5,9 +5,10 @@ from typing import Final
 
 import msgspec
 
-from medmost.domain.reasons import RESTRICTING, WRONG_COPY, Reason
+from medmost.domain.kinds import Ending
+from medmost.domain.reasons import BLOCKING, RESTRICTING, WRONG_COPY, Reason
 from medmost.domain.states import Presence
-from medmost.domain.visibility import shows_wrong_copy
+from medmost.domain.visibility import Visibility, is_ended_document, shows_wrong_copy
 from medmost.features.citizens.citizen import history
 from medmost.features.citizens.citizen.policies import PolicyChoice
 from medmost.features.citizens.citizen.receipts import Receipt
@@ -20,6 +21,7 @@ from medmost.store.transaction import Transaction
 from medmost.sync.pairs.appointments.forwarded_bookings import is_copy_outdated
 from medmost.sync.pairs.consents.authorization import served_visibility
 from medmost.sync.pairs.context import Context
+from medmost.sync.pairs.registered_documents import registry_numbers
 from medmost.sync.pairs.working_set import WorkingSet
 from medmost.sync.rereads.patient_links import personal_kinds
 
@@ -32,13 +34,18 @@ class WrongCopy(msgspec.Struct, frozen=True):
 
     kind: str
     sent_at: float | None
+    number: str = ""  # a document's number in РЭМД, which the portal shows
 
 
 class MisleadingCopies(msgspec.Struct, frozen=True):
-    """The wrong copies of a policy, and the number of its listed records that have a warning."""
+    """The wrong copies of a policy, and the number of its listed records that have a warning.
+
+    `moved` has the new start of each moved visit that is not listed, because the policy has no link.
+    """
 
     wrong: list[WrongCopy] = []
     differing: int = 0
+    moved: list[float] = []
 
 
 def misleading_copies(
@@ -54,20 +61,27 @@ def misleading_copies(
     catalog = portal_catalog(tx, context)
     wrong = []
     listed = []
-    for row in _candidates(work, links.patient_index(context.cipher, number)):
+    moved = []
+    patient = links.patient_index(context.cipher, number)
+    for row in _candidates(work, patient):
         kind = context.declared_kind(row.pair.kind)
         is_outdated = is_copy_outdated(work, row)
-        if not (is_outdated or history.is_shown_as_canceled(kind, row.pair)):
+        move = row.pair.booking.move
+        if not (is_outdated or move or history.is_shown_as_canceled(kind, row.pair)):
             continue
         decision = served_visibility(work, row, viewer=viewer)
         if is_listed and decision.may_disclose:
             listed.append(row)
-        elif _is_untrue(context, row, decision.reasons) and history.may_be_seen(tx, row.pair, catalog):
-            wrong.append(WrongCopy(row.pair.kind, history.last_sent_at(tx, context, row.pair)))
+        elif move and decision.reasons & BLOCKING == {Reason.NO_CONSENT}:
+            moved += [move.start] if history.own_policies(work, patient, viewer) else []
+        elif _is_untrue(context, row, decision) and history.may_be_seen(tx, row.pair, catalog):
+            sent_at = history.last_sent_at(tx, context, row.pair)
+            wrong.append(WrongCopy(row.pair.kind, sent_at, *registry_numbers(work, row)[-1:]))
     differing = sum(
         record.warning not in ("", "canceling") for record in history.describe(tx, context, listed)
     )
-    return MisleadingCopies(sorted(wrong, key=lambda copy: copy.sent_at or 0.0, reverse=True), differing)
+    wrong.sort(key=lambda copy: copy.sent_at or 0.0, reverse=True)
+    return MisleadingCopies(wrong, differing, sorted(moved))
 
 
 def _candidates(work: WorkingSet, patient: bytes) -> list[PairRow]:
@@ -92,14 +106,18 @@ def _own_number(choice: PolicyChoice, receipts: Iterable[Receipt]) -> str:
     return next((number for number in own if choice.number in ("", number)), "")
 
 
-def _is_untrue(context: Context, row: PairRow, reasons: frozenset[Reason]) -> bool:
+def _is_untrue(context: Context, row: PairRow, decision: Visibility) -> bool:
     pair = row.pair
+    reasons = decision.reasons
     kind = context.declared_kind(pair.kind)
-    if kind.is_appointment and history.shows_cancellation(kind, pair):
+    if (kind.is_appointment and history.shows_cancellation(kind, pair)) or is_ended_document(pair, kind):
         return False
     if reasons & _UNTRUE:
         return True
     if reasons & RESTRICTING and not reasons & {Reason.DELETED, Reason.CANCELLED}:
         return False
+    # The old values of a deleted result stay on display until its doctor has signed the canceling version.
+    if kind.ending is Ending.VERSION and decision.is_copy_retracted:
+        return True
     is_copy = pair.emias.presence != Presence.NEVER  # otherwise, it is the citizen's own booking
-    return is_copy and shows_wrong_copy(pair, row.state, row.behind)
+    return is_copy and shows_wrong_copy(pair, kind, row.state, row.behind)

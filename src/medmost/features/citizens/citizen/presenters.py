@@ -159,18 +159,19 @@ def _remark(record: SentRecord, lang: Lang) -> str:
 
 
 class MisleadingView(msgspec.Struct, frozen=True):
-    """`wrong` has the data type and the time of sending of each wrong copy."""
+    """`wrong` has the data type, the time of sending and the РЭМД number of each wrong copy."""
 
-    wrong: list[tuple[str, str]]
+    wrong: list[tuple[str, str, str]]
     differing: int
+    moved: list[str]
 
 
 def misleading_of(copies: MisleadingCopies, lang: Lang, titles: Titles) -> MisleadingView:
     wrong = [
-        (_kind(copy.kind, lang, titles), moscow_time(copy.sent_at, lang) if copy.sent_at else "")
+        (_kind(copy.kind, lang, titles), moscow_time(copy.sent_at, lang) if copy.sent_at else "", copy.number)
         for copy in copies.wrong
     ]
-    return MisleadingView(wrong, copies.differing)
+    return MisleadingView(wrong, copies.differing, [moscow_time(start, lang) for start in copies.moved])
 
 
 class MissingReasonView(msgspec.Struct, frozen=True, kw_only=True):

@@ -16,12 +16,14 @@ from medmost.store.records import pairs
 from medmost.store.records.consents import links
 from medmost.store.records.patients import patients
 from medmost.store.transaction import Transaction
-from medmost.sync.commit import review_links
+from medmost.sync.commit import finish, review_links
+from medmost.sync.matching.erased_sets import continue_sets, find_sets
 from medmost.sync.matching.link_extension import compare_linked, extend_account_link
 from medmost.sync.pairs.consents.authorization import expiry_of
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.indexes.clinics import index_clinics
 from medmost.sync.pairs.patients.policy_identity import is_deleted, person_on
+from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.sync.rereads.patient_links import close_link
 from medmost.translation import Message
 from medmost.translation import gettext as _
@@ -100,6 +102,8 @@ def open_link(tx: Transaction, context: Context, link_request: LinkRequest) -> N
     if present is not None:
         return NewLink(present, [], extended=True)
     ended += _revoke_previous_accounts(tx, context, link_request, now) if link_request.proven else []
+    patient = links.patient_index(context.cipher, link_request.policy_number)
+    sets = find_sets(tx, context, patient)
     id_ = links.add(
         tx,
         context.cipher,
@@ -113,7 +117,10 @@ def open_link(tx: Transaction, context: Context, link_request: LinkRequest) -> N
     )
     if id_ is None:
         raise rejection(*TAKEN)
-    patient = links.patient_index(context.cipher, link_request.policy_number)
+    if sets:
+        work = UnitOfWork(tx, context, "read")
+        continue_sets(work, patient, sets)
+        finish(work)
     review_links(tx, context, [id_])
     compare_linked(tx, context, patient, chosen=link_request.proven)
     policies = pairs.by_ids(tx, context.cipher, pairs.ids_of_patient(tx, patient, ["policy"]))

@@ -54,7 +54,7 @@ from medmost.features.records.pairs.release_service import release_pair
 from medmost.features.records.pairs.schemas import MANUAL_REVIEW_STATES, ReleasePair
 from medmost.features.records.pairs.service import pair_line
 from medmost.operations.base import WriteOperation, decode
-from medmost.operations.effects import ASK, Damage, Effect, Loss, Unconfirmed, total_damage
+from medmost.operations.effects import ASK, Damage, Effect, Loss, Unconfirmed, as_channels_do, total_damage
 from medmost.store.controls import bulk_proposals
 from medmost.store.controls.bulk_proposals import RELEASE_ACTION
 from medmost.store.controls.bulk_proposals import BulkProposal as StoredBulk
@@ -235,7 +235,12 @@ def approval_effect(tx: Transaction, app: App, request: ApproveBulk) -> Effect:
         text = _("Also sends the other changes that the safety stop held at the time of the proposal.")
         losses = (Loss("stop", text),)
     skipped = safety_stops.count_unseen_in(tx, app, bulk) if bulk.act == RELEASE_ACTION else 0
-    return Effect((f"proposal {bulk.id}",), total_damage(damage + _overwrites(bulk)), losses, skipped=skipped)
+    return Effect(
+        (f"proposal {bulk.id}",),
+        as_channels_do(app.context.mappings, damage + _overwrites(bulk)),
+        losses,
+        skipped=skipped,
+    )
 
 
 def _link_warnings(

@@ -38,6 +38,7 @@ _EXPLANATIONS: Final = {
     "refused": (CAUSES["refused"].label, _CORRECTION),
     "conflict": (CAUSES["conflict"].label, Label("An operator decides on the record's page.")),
     "never_linked": (Label("the policy has never been linked"), _CONSENT),
+    "erased": (Label("the patient's data was erased, except the IDs and times of upcoming visits"), _CONSENT),
     "withdrawn": (Label("the consent was withdrawn"), _CONSENT),
     "consent_ended": (Label("the consent is no longer valid"), _CONSENT),
     "uncovered": (

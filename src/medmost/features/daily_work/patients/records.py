@@ -27,7 +27,7 @@ from medmost.store.records import audit_findings
 from medmost.store.records.indexes import causes
 from medmost.store.records.indexes.causes import PairCause
 from medmost.store.records.outbox import deliveries
-from medmost.store.records.outbox.deliveries import Delivery
+from medmost.store.records.outbox.deliveries import Delivery, behind_since
 from medmost.store.records.pairs import PairRow
 from medmost.sync.pairs.consents.authorization import visibility_of
 from medmost.sync.pairs.working_set import WorkingSet
@@ -157,4 +157,4 @@ def _delivery_cause(
         code = "failing"
     elif code == "registry" and "remd" in status.channels_without_address:
         code = "no_remd_address"
-    return explanation(code, delivery.first_at)
+    return explanation(code, behind_since(delivery, row.pair))

@@ -177,7 +177,7 @@ def _obstacle(work: WorkingSet, number: bytes, history: list[StoredLink]) -> Exp
             "suspended" if consent is Consent.SUSPENDED else "consent_ended", active.suspended_at
         )
     if not history:
-        return explanation("never_linked")
+        return explanation("erased" if work.context.cipher.was_erased(number) else "never_linked")
     return explanation(_BY_LINK_STATE[history[-1].state], history[-1].revoked_at or history[-1].created_at)
 
 

@@ -7,9 +7,11 @@ from typing import Final
 
 from medmost.app import App
 from medmost.domain.record import BOTH
+from medmost.domain.routes import RouteName
 from medmost.features.daily_work.status.live_counts_service import quantile
 from medmost.features.daily_work.status.schemas import DeliveredRecords, MonthTotals, SystemTotals
 from medmost.features.daily_work.tasks import snapshot
+from medmost.features.federal.documents.visibility import portal_catalog
 from medmost.store.database import Reader, reading_on
 from medmost.store.history import incidents, monthly_counts
 from medmost.store.history.monthly_counts import RETENTION_MONTHS, Figure, Key, month_of, start_of
@@ -32,17 +34,21 @@ def read_totals(tx: Transaction, app: App, month: str, now: float) -> MonthTotal
     if now < end:
         samples |= _current_samples(tx, app, stored)
     counts = Counter(stored)
-    for side in BOTH:
-        if (start := incidents.outage_start(tx, side.value)) is not None and start < until:
-            counts.update(monthly_counts.outage_counts(side.value, until - max(start, since)))
+    for system in (*BOTH, RouteName.REMD):
+        if (start := incidents.outage_start(tx, system.value)) is not None and start < until:
+            counts.update(monthly_counts.outage_counts(system.value, until - max(start, since)))
+    registered = _by_edition(counts, Figure.REGISTERED_DOCUMENTS)
+    catalog = portal_catalog(tx, app.context)
     return MonthTotals(
         month=month,
         counted_since=since,
         linked_citizens=samples.get(Figure.LINKED_CITIZENS),
         new_links=counts[Key(Figure.NEW_LINKS)],
         withdrawals=counts[Key(Figure.WITHDRAWALS)],
-        registered_documents=counts[Key(Figure.REGISTERED_DOCUMENTS)],
-        rejected_documents=counts[Key(Figure.REJECTED_DOCUMENTS)],
+        registered_documents=sum(registered.values()),
+        hidden_documents=sum(n for edition, n in registered.items() if catalog.is_shown(edition) is False),
+        rejected_documents=sum(_by_edition(counts, Figure.REJECTED_DOCUMENTS).values()),
+        remd_outage_seconds=counts[Key(Figure.OUTAGE_SECONDS, RouteName.REMD)],
         bookings=counts[Key(Figure.BOOKINGS)],
         cancellations=counts[Key(Figure.CANCELLATIONS)],
         open_tasks=samples.get(Figure.OPEN_TASKS),
@@ -50,6 +56,10 @@ def read_totals(tx: Transaction, app: App, month: str, now: float) -> MonthTotal
         peak_tasks=samples.get(Figure.PEAK_TASKS),
         systems={side.value: _system_totals(app, side.value, counts) for side in BOTH},
     )
+
+
+def _by_edition(counts: Counter[Key], figure: Figure) -> dict[str, int]:
+    return {key.kind: count for key, count in counts.items() if key.figure == figure}
 
 
 def _system_totals(app: App, system: str, counts: Counter[Key]) -> SystemTotals:

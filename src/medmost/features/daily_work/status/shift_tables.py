@@ -39,16 +39,19 @@ class TotalsRow(NamedTuple):
 def totals_rows(totals: MonthTotals, lang: Lang, titles: Titles) -> list[TotalsRow]:
     """Return one row for each figure of a month."""
 
-    def rows(*figures: tuple[Label, int | None]) -> list[TotalsRow]:
+    def rows(*figures: tuple[Label, Cell | None]) -> list[TotalsRow]:
         return [TotalsRow(label.text(lang), "", "", _or_unknown(value, lang)) for label, value in figures]
 
+    outage = totals.remd_outage_seconds
     return [
         *rows(
             (Label("Linked citizens at the end of the period"), totals.linked_citizens),
             (Label("New links"), totals.new_links),
             (Label("Withdrawn consents"), totals.withdrawals),
             (Label("Documents registered in REMD"), totals.registered_documents),
+            (Label("Registered documents that Gosuslugi hides"), totals.hidden_documents),
             (Label("Documents rejected by REMD"), totals.rejected_documents),
+            (Label("Duration of REMD's outages"), None if outage is None else duration(outage, lang)),
             (Label("Appointments booked by citizens"), totals.bookings),
             (Label("Appointments canceled by citizens"), totals.cancellations),
         ),

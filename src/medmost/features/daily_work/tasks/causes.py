@@ -9,6 +9,7 @@ from medmost.domain.consents.consent import Suspension
 from medmost.domain.reasons import (
     CLINIC_FILE,
     FORMER_DOCTOR_CODE,
+    MOVED_BOOKING,
     REPLACED_CANCELLATION,
     RULES,
     UNLINKED_REQUEST,
@@ -374,6 +375,21 @@ CAUSES: Final = {
         hides=False,
         request=Label("The patient reported an error, and it is confirmed. Correct the record."),
     ),
+    MOVED_BOOKING: Cause(
+        Label("the clinic must call the patient about a moved visit"),
+        "",
+        Label(
+            "Gosuslugi cannot show a new time or address, so it shows the booking as canceled. Have the "
+            "clinic call the patient, and then dismiss the record. The task also closes when the visit has "
+            "passed or is canceled."
+        ),
+        severity=SERIOUS,
+        hides=False,
+        request=Label(
+            "You have moved these visits, which were booked on Gosuslugi. The portal cannot show that, so "
+            "call each patient, and confirm the new time and address."
+        ),
+    ),
     REPLACED_CANCELLATION: Cause(
         Label("the clinic's decision has replaced the citizen's cancellation"),
         "",
@@ -499,7 +515,12 @@ CAUSES: Final = {
     ),
 }
 """By code, the most urgent first."""
-FLAGGED: Final = {UNSEEN_NOTE: RESULT, REPLACED_CANCELLATION: REQUEST, UNNAMED_APPLICANT: REQUEST}
+FLAGGED: Final = {
+    UNSEEN_NOTE: RESULT,
+    REPLACED_CANCELLATION: REQUEST,
+    UNNAMED_APPLICANT: REQUEST,
+    MOVED_BOOKING: "visit",
+}
 """The causes that are flags of a pair, which a dismissal clears. The other causes are accepted instead."""
 DISMISSIBLE: Final = FLAGGED | {UNLINKED_REQUEST: REQUEST, CLINIC_FILE: REQUEST}
 """The causes that an operator dismisses without a reason, with their data types."""

@@ -11,8 +11,9 @@ from msgspec import UNSET, structs
 from medmost.app import TEMPLATES_DIR, App
 from medmost.domain.consents.consent import Suspension
 from medmost.domain.errors import Fatal
+from medmost.domain.kinds import Ending
 from medmost.domain.merge import WHOLE_RECORD
-from medmost.domain.reasons import RESTRICTING, reasons_of
+from medmost.domain.reasons import MOVED_BOOKING, RESTRICTING, reasons_of
 from medmost.domain.record import Side
 from medmost.domain.rollout.double_entry import organization
 from medmost.domain.states import PairState
@@ -33,9 +34,8 @@ from medmost.features.daily_work.tasks.schemas import LetterLine, Recipient, Ref
 from medmost.features.daily_work.tasks.store import ItemRefs, Problem, Selection
 from medmost.features.federal.documents.cda.parse import organization_and_patient
 from medmost.features.federal.documents.remd.error_table import load_error_actions
-from medmost.features.federal.documents.remd.outcomes import registered_versions
 from medmost.features.records.pairs.choices import ATTRIBUTE_LABELS
-from medmost.features.records.pairs.error_texts import impersonal_rejection, rejection_text
+from medmost.features.records.pairs.error_texts import impersonal_rejection, move_text, rejection_text
 from medmost.features.records.pairs.labels_service import name_rows, policy_numbers
 from medmost.features.records.pairs.schemas import InvalidField
 from medmost.features.records.pairs.service import invalid_fields
@@ -51,6 +51,8 @@ from medmost.store.records.consents import links
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.indexes.clinics import clinic_of_listed
+from medmost.sync.pairs.registered_documents import registered_versions
+from medmost.sync.pairs.working_set import WorkingSet
 from medmost.translation import gettext as _
 
 REPORT_CAUSES: Final = ("report", "disputed", "confirmed_error", "disowned")
@@ -92,7 +94,9 @@ def _request(app: App, problem: Problem) -> str:
     """Return the key of a problem's text in `LETTER_REQUESTS`."""
     if is_shared_number(problem.cause, problem.kind):
         return SHARED_NUMBER
-    is_document = problem.kind in app.context.mappings and app.context.kind(problem.kind).channel == "remd"
+    is_document = (
+        problem.kind in app.context.mappings and app.context.kind(problem.kind).ending is Ending.VERSION
+    )
     if is_document and problem.cause == "not_withdrawn":
         return REMD_WITHDRAWAL
     if is_document and problem.cause in _REJECTED:
@@ -272,12 +276,14 @@ def _registry_entries(tx: Transaction, app: App, pair: int, lang: Lang) -> str:
     """Identify each registered version of a record as РЭМД does, on one line each."""
     row = pairs.by_ids(tx, app.context.cipher, [pair])[pair]
     line = Label("REMD number: {number}, localUid: {uid}, clinic's OID: {oid}").text(lang)
-    entries = [
+    erased = row.pair.ownership.erased_copy or row.pair.result.erased_set
+    entries = [(number, uid, erased.clinic) for number, uid in erased.documents] if erased else []
+    entries += [
         (item.contents.emdr_id, item.uid, organization_and_patient(item.contents.file)[0])
-        for item in registered_versions(tx, app.context, row)
+        for item in registered_versions(WorkingSet(tx, app.context), row)
     ]
-    if copy := row.pair.ownership.erased_copy:
-        entries = [(number, uid, copy.clinic) for number, uid in copy.documents]
+    if not entries:  # an earlier release has erased the patient, or the retention of documents has ended
+        return Label("The document's setId: {id}").text(lang).format(id=row.pair.gosuslugi.ref)
     return "\n".join(line.format(number=number or "–", uid=uid, oid=oid) for number, uid, oid in entries)
 
 
@@ -291,6 +297,8 @@ def _doctor(app: App, row: PairRow, lang: Lang) -> str:
 def _remark(tx: Transaction, app: App, problem: Problem, row: PairRow, lang: Lang) -> str:
     if problem.cause == "conflict":
         return _conflict_values(tx, app, problem, row, lang)
+    if problem.cause == MOVED_BOOKING:
+        return move_text(row.pair).text(lang)
     if problem.cause not in REPORT_CAUSES:
         return _impersonal_remark(tx, app, problem, row.pair.id, lang)
     texts = [

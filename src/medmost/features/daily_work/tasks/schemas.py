@@ -95,6 +95,7 @@ class TaskItem(Struct):
     cause: str
     waiting_until: float | None
     lost: str = ""  # the change that the clinic has lost, if the cause is `went_back`
+    times: LocalizedText | None = None  # of a moved booking, for a user who may see values
 
 
 class SuspendedLink(Struct, kw_only=True):

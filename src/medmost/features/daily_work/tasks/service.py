@@ -9,7 +9,7 @@ from medmost.app import App
 from medmost.auth import store as accounts
 from medmost.auth.roles import Role
 from medmost.domain.errors import Fatal
-from medmost.domain.reasons import UNSEEN_NOTE
+from medmost.domain.reasons import MOVED_BOOKING, UNSEEN_NOTE
 from medmost.domain.values.moscow_time import start_of_day
 from medmost.features.citizens.links.evidence import differing_attributes
 from medmost.features.common.clinic_names import clinic_names
@@ -47,6 +47,7 @@ from medmost.features.daily_work.tasks.schemas import (
 )
 from medmost.features.daily_work.tasks.store import Problem, Selection
 from medmost.features.records.pairs.display import visibility_rule
+from medmost.features.records.pairs.error_texts import move_text
 from medmost.features.records.pairs.service import pair_line, pair_lines
 from medmost.i18n.formatting import at
 from medmost.i18n.labels import Label
@@ -62,6 +63,7 @@ from medmost.store.history import journal
 from medmost.store.records import outdated_copies, pairs
 from medmost.store.records.consents import links
 from medmost.store.records.indexes import causes, sentences
+from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction, lock_exclusive
 from medmost.sync.commit import finish
 from medmost.sync.engine.repeated_sentences import RepeatedSentences, text_and_clinic
@@ -121,7 +123,7 @@ async def show_task(app: App, request: ShowTask) -> TaskDetails:
             positions[page[-1]] if page and len(positions) > len(page) else None,
             [_note(*note) for note in task_notes.by_ids(tx, cipher, note_ids)],
             sorted({group.clinic for group in whole.groups} - {""}),
-            _task_items(tx, listed),
+            _task_items(tx, listed, rows if request.values else {}),
             _suspended_links(tx, app, [item.pair for item in listed if item.cause == "link"]),
             recipients,
             [stop.id for stop in _safety_stops(tx, task)],
@@ -496,11 +498,17 @@ def _count_held_changes(tx: Transaction, app: App, task: Task, stops: Iterable[S
     task.waiting = task.count if task.waiting_until else 0
 
 
-def _task_items(tx: Transaction, items: Sequence[store.Item]) -> list[TaskItem]:
+def _task_items(tx: Transaction, items: Sequence[store.Item], rows: Mapping[int, PairRow]) -> list[TaskItem]:
     held = causes.of_pairs(tx, [item.pair for item in items if item.cause == "went_back"])
     return [
         TaskItem(
-            item.pair, item.cause, item.waiting_until, held[item.pair].detail if item.pair in held else ""
+            item.pair,
+            item.cause,
+            item.waiting_until,
+            held[item.pair].detail if item.pair in held else "",
+            move_text(rows[item.pair].pair).as_dict()
+            if item.cause == MOVED_BOOKING and item.pair in rows
+            else None,
         )
         for item in items
     ]

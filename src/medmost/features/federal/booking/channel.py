@@ -8,10 +8,10 @@ from typing import Final, Protocol
 
 import msgspec
 
+from medmost.domain.appointments.values import MOVED
 from medmost.domain.errors import Refused
 from medmost.domain.record import Doc, Fields, Observation, Side
 from medmost.domain.routes import RouteName
-from medmost.features.federal.booking.citizen_visits import MOVED
 from medmost.features.federal.booking.codes import Codes
 from medmost.features.federal.booking.places import Places, VisitDetails
 from medmost.features.federal.booking.protocol import SUCCESS_CODES

@@ -5,6 +5,7 @@ from typing import Any, Final
 
 import msgspec
 
+from medmost.domain.appointments.values import MOVED
 from medmost.domain.reads.read_purposes import CITIZEN_REQUEST
 from medmost.domain.record import Doc, Fields, Observation, Side
 from medmost.domain.values.moscow_time import MOSCOW
@@ -15,8 +16,6 @@ from medmost.sync.inbound.ingest import ingest_mapped
 from medmost.sync.pairs.context import Context
 
 VISIT: Final = "visit"
-MOVED: Final = "Перенесена"
-"""The member of a stored record that marks a visit whose move was reported as a cancellation."""
 
 
 class CitizenVisits:

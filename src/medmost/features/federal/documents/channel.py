@@ -18,11 +18,11 @@ from msgspec.structs import replace
 from medmost.domain.errors import Fatal, Refused, Stale, Transient
 from medmost.domain.record import Doc, Observation, Side
 from medmost.domain.routes import RouteName
-from medmost.domain.states import DocumentState
+from medmost.domain.states import DocumentState, Presence
 from medmost.domain.wait_reasons import TEMPLATE_ERROR, WaitReason
 from medmost.features.federal.documents import signing_queue, template_errors
 from medmost.features.federal.documents.cda.parse import organization_and_patient
-from medmost.features.federal.documents.drafts import DraftBuilder
+from medmost.features.federal.documents.drafts import DraftBuilder, cannot_cancel_error
 from medmost.features.federal.documents.imported import WrongPatient, check_file, import_signed_file
 from medmost.features.federal.documents.remd import blocked_organizations, outcomes
 from medmost.features.federal.documents.remd.outcomes import RegisteredRecords, as_observation
@@ -166,6 +166,8 @@ class RemdChannel:
             return row, signing_queue.latest_unconfirmed(versions)
 
         row, document = await self._database.read(load)
+        if document is None and row.pair.emias.presence == Presence.GONE:  # EMIAS has nothing to sign
+            raise cannot_cancel_error()
         if document is None:
             signed = await emias.signed_file(write.kind, row.pair.emias.ref or "")
             if signed is not None:
@@ -333,11 +335,3 @@ def _wait_for_registry(seconds: float, *, outdated: bool) -> Accepted | Unready:
     """
     seconds = min(seconds, MAX_WAIT_SECONDS)
     return Unready(WaitReason.REGISTRY, seconds) if outdated else Accepted(seconds)
-
-
-def cannot_cancel_error() -> Refused:
-    """Return the error for a document that stays registered although its record is canceled or deleted."""
-    message = _(
-        "the document is registered, but its record was canceled or deleted; contact the REMD operator"
-    )
-    return Refused("MM-DOC-CANCEL", message, said="MM-DOC-CANCEL", reason=message.ru)

@@ -11,6 +11,7 @@ from medmost.domain.reasons import RESTRICTING, reasons_of
 from medmost.domain.record import Doc, Reading, Side
 from medmost.domain.results.marks import RESULT
 from medmost.domain.states import DocumentState
+from medmost.domain.visibility import is_on_display
 from medmost.features.federal.documents.cda.parse import organization_and_patient
 from medmost.features.federal.documents.schemas import (
     DisclosedDocument,
@@ -58,7 +59,7 @@ async def list_disclosed(app: App, _request: ListDisclosed) -> DisclosedDocument
         after = page[-1].id
         others = []
         noted = []
-        for document in filter(_is_sent_result, page):
+        for document in await app.database.read(partial(_open_results, context=app.context, page=page)):
             fields = fields_to_send(app.context, RESULT, document.contents.record or {})
             if _discloses(app.context, read_copy(app.context.mappings[RESULT].rule, fields), undecided):
                 rows.append(_line(document, "test"))
@@ -72,8 +73,13 @@ async def list_disclosed(app: App, _request: ListDisclosed) -> DisclosedDocument
     return DisclosedDocuments(sorted(rows, key=lambda row: row.document))
 
 
-def _is_sent_result(document: StoredDocument) -> bool:
-    return document.kind == RESULT and document.state in (DocumentState.SENT, DocumentState.REGISTERED)
+def _open_results(tx: Transaction, context: Context, page: list[StoredDocument]) -> list[StoredDocument]:
+    """Return the results that were sent. Earlier releases recorded a withdrawal only in the pair."""
+    states = (DocumentState.SENT, DocumentState.REGISTERED)
+    sent = [document for document in page if document.kind == RESULT and document.state in states]
+    rows = context.load_pairs(tx, {document.pair for document in sent}).values()
+    ended = {row.pair.id for row in rows if row.pair.gosuslugi.ref and not is_on_display(row.pair)}
+    return [document for document in sent if document.pair not in ended]
 
 
 def _discloses(context: Context, reading: Reading, undecided: set[str]) -> bool:

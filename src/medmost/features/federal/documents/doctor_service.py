@@ -87,8 +87,10 @@ def _needs_attention(document: StoredDocument) -> bool:
 def _is_listed(work: WorkingSet, document: StoredDocument) -> bool:
     """Return whether a signed document may be listed. Its record may be deleted or another patient's now."""
     row = work.rows.get(document.pair)
-    if row is None or row.pair.emias.presence == Presence.GONE:
-        return False
+    if row is None or (
+        row.pair.emias.presence == Presence.GONE and row.pair.emias.version != document.made_from
+    ):
+        return False  # only the canceling version of a deleted result is listed
     return work.same_patient(document.patient, row.patient_index) and is_authorized(work, document)
 
 

@@ -53,6 +53,7 @@ _STATE_LABELS: Final = Choices(
         "signed": Label("signed", context="one document"),
         "sent": Label("sent to REMD", context="one document"),
         "registered": Label("registered", context="one document"),
+        "withdrawn": Label("withdrawn from REMD", context="one document"),
         "refused": Label("rejected by REMD", context="one document"),
     }
 )

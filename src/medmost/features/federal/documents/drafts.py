@@ -13,8 +13,10 @@ import msgspec
 from medmost import __version__
 from medmost.domain.errors import Fatal, Refused
 from medmost.domain.kinds import Kind
-from medmost.domain.reasons import FORMER_DOCTOR_CODE, RESTRICTING, reasons_of
+from medmost.domain.reasons import CANNOT_CANCEL_CODE, FORMER_DOCTOR_CODE, RESTRICTING, reasons_of
 from medmost.domain.record import Doc, Fields, Side
+from medmost.domain.states import Presence
+from medmost.domain.summaries import CANCELLED, STATUS
 from medmost.domain.values.moscow_time import MOSCOW
 from medmost.features.federal.documents.cda.coder import ClinicCodes, UncodedValue
 from medmost.features.federal.documents.cda.editions import Edition, builtin_editions, edition_of
@@ -53,6 +55,7 @@ from medmost.store.records.pairs import PairRow
 from medmost.store.records.patients import patients
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context
+from medmost.sync.pairs.registered_documents import header_of
 from medmost.systems.fhir.normalize.patient import type_by_number
 from medmost.translation import Message, join
 from medmost.translation import gettext as _
@@ -100,6 +103,7 @@ class Draft(msgspec.Struct, frozen=True):
     ready: bool  # the record is final, so its document can be signed
     cancels: bool  # this version cancels a registered document
     clinic: str = ""  # the OID of the record's clinic or branch
+    header: Fields | None = None  # see `DocumentContents.header`
     uncoded: tuple[UncodedValue, ...] = ()
     used: TemplateInput = TemplateInput()
     has_unconfirmed_defaults: bool = False
@@ -286,13 +290,9 @@ class DraftBuilder:
         Raises:
             Refused MM-DOC-NONE: No edition applies to the record, or its contents are not stored.
         """
-        context = self._context
         kind = row.pair.kind
-        doc = row.pair.emias.doc
-        if doc is None:
-            raise _no_document_error(_("the patient is not linked, or the record was deleted"))
-        reading = context.stored_form(row.pair, Side.EMIAS, context.mappings[kind].read(Side.EMIAS, doc))
-        record = with_doctor_names(_empty_record(kind) | reading.fields | (sent_fields or {}))
+        doc, source = self._source_of(tx, row)
+        record = with_doctor_names(_empty_record(kind) | source | (sent_fields or {}))
         created = self._time(created_at)
         registered = documents.registered_edition(tx, row.pair.id) if version > 1 else None
         edition = self.editions.get(signed_edition or "")
@@ -322,9 +322,7 @@ class DraftBuilder:
         )
         dictionaries = self._dictionaries(tx, codes_used(edition))
         clinic = str(record.get("organization_oid") or "")
-        clinic_codes = ClinicCodes(
-            self.own_codes.of_clinic(clinic), _foreign_codes(doc, record, reading.fields)
-        )
+        clinic_codes = ClinicCodes(self.own_codes.of_clinic(clinic), _foreign_codes(doc, record, source))
         inputs = self._digest_of_inputs(edition, data, dictionaries, clinic_codes, wording)
         if stored is not None and stored.source and stored.inputs == _digest_with_file(inputs, stored.file):
             used = TemplateInput(data, stored.source.fields, stored.source.codes)
@@ -353,11 +351,26 @@ class DraftBuilder:
             ready=edition.is_ready(record),
             cancels=edition.cancels(record),
             clinic=clinic,
+            header=header_of(self._context.declared_kind(kind), record),
             uncoded=rendered.uncoded,
             used=rendered.used,
             has_unconfirmed_defaults=has_unconfirmed_defaults,
             inputs=b"" if has_unconfirmed_defaults else _digest_with_file(inputs, rendered.body),
         )
+
+    def _source_of(self, tx: Transaction, row: PairRow) -> tuple[Doc, Fields]:
+        """Return the clinic's record and its values. Of a deleted one, only its document's header is left."""
+        context = self._context
+        pair = row.pair
+        if (doc := pair.emias.doc) is not None:
+            reading = context.mappings[pair.kind].read(Side.EMIAS, doc)
+            return doc, context.stored_form(pair, Side.EMIAS, reading).fields
+        if pair.emias.presence != Presence.GONE or pair.gosuslugi.current is None:
+            raise _no_document_error(_("the patient is not linked, or the record was deleted"))
+        registered = documents.latest_registered(tx, context.cipher, [pair.id]).get(pair.id)
+        if registered is None or registered.contents.header is None:
+            raise cannot_cancel_error()
+        return {}, pair.gosuslugi.current | registered.contents.header | {STATUS: CANCELLED}
 
     def _missing_for_edition(self, kind: str, record: Fields) -> tuple[DataProblem, ...]:
         """Return the first empty field of those that select a record's edition."""
@@ -556,3 +569,11 @@ def missing_data_error(lacks: Sequence[DataProblem]) -> Refused:
     code = FORMER_DOCTOR_CODE if _FORMER_DOCTOR in lacks else "MM-DOC-FIELD"
     problems = join("; ", lacks)
     return Refused(code, _(t"cannot create the document. {problems}"), said=code, reason=problems.ru)
+
+
+def cannot_cancel_error() -> Refused:
+    """Return the error for a document that stays registered although its record is canceled or deleted."""
+    message = _(
+        "the document is registered, but its record was canceled or deleted; contact the REMD operator"
+    )
+    return Refused(CANNOT_CANCEL_CODE, message, said=CANNOT_CANCEL_CODE, reason=message.ru)

@@ -10,7 +10,7 @@ from medmost.features.federal.documents.cda.parse import DocumentHeader, read_he
 from medmost.features.federal.documents.cda.times import parse_timestamp
 from medmost.features.federal.documents.drafts import DraftBuilder
 from medmost.features.federal.documents.signatures import Signature, validate_signature
-from medmost.features.federal.documents.signing_queue import UNSENT, document_uid
+from medmost.features.federal.documents.signing_queue import PUBLISHED, UNSENT, document_uid
 from medmost.store.channels import documents
 from medmost.store.channels.documents import DocumentContents, StoredDocument
 from medmost.store.records.consents import links
@@ -82,12 +82,10 @@ def import_signed_file(
     versions = documents.of_pair(tx, context.cipher, row.pair.id)
     uid = document_uid(context, row.pair.id, header.version, checked.file)
     if existing := next((item for item in versions if item.uid == uid), None):
-        if existing.state is DocumentState.REGISTERED:
+        if existing.state in PUBLISHED:
             return None
         return error or _with_current_signatures(tx, context, existing, checked)
-    last_registered = max(
-        (item.version for item in versions if item.state is DocumentState.REGISTERED), default=0
-    )
+    last_registered = max((item.version for item in versions if item.state in PUBLISHED), default=0)
     # A document is dated by its creation, which cannot precede the study or vaccination.
     if (
         header.version <= last_registered

@@ -16,7 +16,8 @@ from msgspec.structs import replace
 
 from medmost.domain.errors import Fatal, Refused
 from medmost.domain.record import Doc, Fields, Side
-from medmost.domain.states import DeliveryState, DocumentState
+from medmost.domain.states import DeliveryState, DocumentState, Presence
+from medmost.domain.summaries import CANCELLED, STATUS
 from medmost.domain.wait_reasons import TEMPLATE_ERROR, WaitReason
 from medmost.features.federal.documents.cda.parse import creation_time
 from medmost.features.federal.documents.cda.times import parse_timestamp
@@ -45,6 +46,7 @@ from medmost.systems.contract import Write
 from medmost.translation import gettext as _
 
 UNSENT: Final = (DocumentState.UNSIGNED, DocumentState.SIGNED)
+PUBLISHED: Final = (DocumentState.REGISTERED, DocumentState.WITHDRAWN)
 MISSING_DATA_CODE: Final = "MM-DOC-FIELD"
 _TEMPLATES_SETTING: Final = "documents.templates"
 
@@ -102,9 +104,10 @@ def plan_document(tx: Transaction, context: Context, drafts: DraftBuilder, write
         return DocumentPlan(row, versions, unconfirmed)
     if has_outdated_write(row.pair, Side.GOSUSLUGI):  # the delivery is planned again at once
         return DocumentPlan(row, versions, WaitReason.SIGNATURE)
-    unregistered = [item.id for item in versions if item.state is not DocumentState.REGISTERED]
+    unregistered = [item.id for item in versions if item.state not in PUBLISHED]
     last_taken = last_taken_version(versions, row.pair.emias.version)
-    version = max(1 if write.ref is None else write.expected + 1, last_taken + 1)
+    erased = row.pair.result.erased_set
+    version = 1 + max(0 if write.ref is None else write.expected, last_taken, erased.version if erased else 0)
     now = context.clock.now()
     fields = fields_to_send(context, write.kind, write.doc)
     draft = _unchanged_draft(tx, drafts, row, fields, [item for item in versions if item.version == version])
@@ -183,10 +186,13 @@ def _is_current(
 ) -> bool:
     """Return whether the next delivery would send this file. It also contains data of other records."""
     source = row.pair.emias
-    if source.current is None:
+    if source.presence == Presence.GONE:
+        values: Fields = {STATUS: CANCELLED}
+    elif source.current is None:
         return False
-    omitted = {gap.field for gap in source.gaps if gap.reason != "missing"}
-    values = {name: value for name, value in source.current.items() if name not in omitted}
+    else:
+        omitted = {gap.field for gap in source.gaps if gap.reason != "missing"}
+        values = {name: value for name, value in source.current.items() if name not in omitted}
     doc = context.mappings[document.kind].write(Side.GOSUSLUGI, values, row.pair.gosuslugi.doc)
     try:
         fields = fields_to_send(context, document.kind, doc)
@@ -385,6 +391,7 @@ def last_taken_version(versions: Sequence[StoredDocument], source_version: int) 
             document.version
             for document in versions
             if document.contents.number_taken
+            or document.state is DocumentState.WITHDRAWN
             or (document.contents.is_version_forbidden and document.made_from == source_version)
         ),
         default=0,
@@ -394,7 +401,7 @@ def last_taken_version(versions: Sequence[StoredDocument], source_version: int) 
 def with_return_reason(unsigned: StoredDocument, versions: Sequence[StoredDocument]) -> StoredDocument:
     """Return an unsigned document with the reason why its doctor is asked again, if that is the case."""
     previous = max(versions, key=lambda document: (document.changed_at, document.id), default=None)
-    if previous is None or previous.state is DocumentState.REGISTERED:
+    if previous is None or previous.state in PUBLISHED:
         return unsigned
     earlier = previous.contents
     if earlier.doctor != unsigned.contents.doctor:

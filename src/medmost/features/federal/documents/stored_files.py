@@ -106,7 +106,9 @@ def _wordings(document: StoredDocument) -> Iterator[Wording]:
 
 def with_source(document: StoredDocument, draft: Draft) -> StoredDocument:
     """Return a document with a description of the data that its file was made from."""
-    contents = replace(document.contents, source=draft.used.source(), inputs=draft.inputs)
+    contents = replace(
+        document.contents, source=draft.used.source(), inputs=draft.inputs, header=draft.header
+    )
     if document.state is DocumentState.UNSIGNED:  # release 0.11.0 kept the separators of a СНИЛС
         contents = replace(contents, doctor=draft.doctor)
     return replace(document, contents=contents)

@@ -30,6 +30,7 @@ DOCUMENT_STATE_LABELS: Final = Choices(
         "signed": Label("signed", context="document filter"),
         "sent": Label("sent to REMD"),
         "registered": Label("registered"),
+        "withdrawn": Label("withdrawn from REMD"),
         "refused": Label("rejected by REMD"),
     }
 )

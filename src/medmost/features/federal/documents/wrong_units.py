@@ -72,9 +72,9 @@ def _next_batch(tx: Transaction, cipher: Cipher, own_codes: OwnCodes, search: _S
 
 
 def _current_document(tx: Transaction, cipher: Cipher, id_: int) -> StoredDocument | None:
-    """Return a document, unless it was erased or rejected, or a later version is registered."""
+    """Return a document, unless it was erased, rejected or withdrawn, or a later version is registered."""
     document = documents.by_id(tx, cipher, id_)
-    if document is None or document.state is DocumentState.REFUSED:
+    if document is None or document.state in (DocumentState.REFUSED, DocumentState.WITHDRAWN):
         return None
     is_replaced = any(
         other.state is DocumentState.REGISTERED and other.version > document.version

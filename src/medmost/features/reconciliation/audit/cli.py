@@ -9,6 +9,7 @@ import typer
 from medmost.features.daily_work.status.cli import EXCLUDED_STATES, print_skipped
 from medmost.features.reconciliation.audit.report_text import LABELS
 from medmost.features.reconciliation.audit.schemas import (
+    LETTER,
     MAX_DISPLAYED_FINDINGS,
     REGISTRY_REMARKS,
     WRONG_COPIES,
@@ -204,7 +205,9 @@ def print_repair_advice(result: AuditResult) -> None:
                 t"writes are enabled, see medmost stage show"
             )
         )
-    repairable = len(findings) - manual - sum(finding.kind in unsent for finding in waiting)
+    if letters := sum(finding.plan == LETTER for finding in findings):
+        out.print(_(t"Documents that only REMD's operator can withdraw: {letters}"))
+    repairable = len(findings) - manual - letters - sum(finding.kind in unsent for finding in waiting)
     has_lost = any(counts.lost_at_restore for counts in result.kinds.values())
     if has_lost and not result.repaired:
         out.print(_("To fix them, repeat this command with --repair"))

@@ -9,7 +9,7 @@ from functools import partial
 
 from medmost.domain.record import Side
 from medmost.features.reconciliation.audit.known_state import find_known_pairs, withdrawn_documents
-from medmost.features.reconciliation.audit.schemas import AuditFinding
+from medmost.features.reconciliation.audit.schemas import LETTER, AuditFinding
 from medmost.store.database import Database
 from medmost.store.records import pairs
 from medmost.store.transaction import Transaction
@@ -18,7 +18,7 @@ from medmost.sync.pairs.replan import identifying_fields
 from medmost.systems.channels import ChannelRouter, RegistryChannel, RegistryDifference
 from medmost.systems.contract import System
 
-PLANS = {"document_lost": f"{Side.GOSUSLUGI} create", "document_unknown": "person", "document_erased": ""}
+PLANS = {"document_lost": f"{Side.GOSUSLUGI} create", "document_unknown": LETTER, "document_erased": ""}
 """The repair plan for each type of finding. A lost document is submitted again."""
 
 

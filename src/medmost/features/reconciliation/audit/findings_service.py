@@ -16,6 +16,7 @@ from medmost.features.reconciliation.audit.open_findings import finding_of, rech
 from medmost.features.reconciliation.audit.repair import SIDE_EFFECTS, find_undelivered, repair
 from medmost.features.reconciliation.audit.report import describe_repair
 from medmost.features.reconciliation.audit.schemas import (
+    LETTER,
     MAX_OPEN_FINDINGS,
     AuditFinding,
     ListFindings,
@@ -23,7 +24,7 @@ from medmost.features.reconciliation.audit.schemas import (
     RepairFindings,
     RepairSummary,
 )
-from medmost.operations.effects import Damage, Effect, Unconfirmed, total_damage
+from medmost.operations.effects import Damage, Effect, Unconfirmed, as_channels_do
 from medmost.store.records import audit_findings
 from medmost.store.records.audit_findings import StoredFinding
 from medmost.store.transaction import Transaction
@@ -35,7 +36,7 @@ DELIVERY_TIMEOUT_SECONDS: Final = 5.0
 """How long a repair waits for its writes. Later ones are reported as queued."""
 READ_TIMEOUT_SECONDS: Final = 10.0
 """How long a page waits for the records of the findings that have no tag yet."""
-_NO_REPAIR: Final = ("person enter_", "person correct")
+_NO_REPAIR: Final = ("person enter_", "person correct", LETTER)
 
 
 async def list_findings(app: App, request: ListFindings) -> list[OpenFinding]:
@@ -99,7 +100,7 @@ def _effect_of(app: App, rows: Sequence[StoredFinding]) -> Effect:
     plans = join("; ", dict.fromkeys(_describe(app, row) for row in rows))
     return Effect(
         targets=tuple(f"finding {row.id}: {row.plan} {tag_of(row)}" for row in rows),
-        damage=total_damage(part for row in rows for part in _damage(row)),
+        damage=as_channels_do(app.context.mappings, (part for row in rows for part in _damage(row))),
         summary=_(t"Findings to repair: {len(rows)}. {plans}."),
     )
 
@@ -107,7 +108,7 @@ def _effect_of(app: App, rows: Sequence[StoredFinding]) -> Effect:
 def _damage(row: StoredFinding) -> Iterator[Damage]:
     for step in row.plan.split("; "):
         match step.split(" ")[:2]:
-            case [system, "delete"]:
+            case [system, "delete" | "retract"]:
                 yield Damage("delete", system, row.kind)
             case [system, "put"]:
                 yield Damage("overwrite", system, row.kind)

@@ -9,7 +9,7 @@ from collections.abc import Iterable, Mapping, Sequence
 import msgspec
 
 from medmost.crypto.cipher import Cipher
-from medmost.domain.kinds import Kind
+from medmost.domain.kinds import Ending, Kind
 from medmost.domain.merge import WHOLE_RECORD
 from medmost.domain.reasons import Reason
 from medmost.domain.record import BOTH, Doc, Side
@@ -255,6 +255,8 @@ def is_replaced(
     A replaced record in Gosuslugi was deleted, so it exists again only after a restore and is a finding.
     So is the copy of a deleted visit, unless it is canceled.
     """
+    if known_pair is not None and kind.ending is Ending.VERSION:  # a deleted result has a canceling version
+        return side is Side.GOSUSLUGI and known_pair.has_deletion and known_pair.state == PairState.IN_SYNC
     if known_pair is None or not kind.releases_key:
         return False
     is_deleted_record = known_pair.has_deletion and known_pair.refs[side] == ref

@@ -11,6 +11,7 @@ from typing import NamedTuple
 
 import msgspec
 
+from medmost.domain.kinds import Ending
 from medmost.domain.placeholders import is_unreadable
 from medmost.domain.reads.read_purposes import REPAIR, ReadPurpose
 from medmost.domain.reasons import Reason
@@ -31,6 +32,7 @@ from medmost.features.reconciliation.audit.known_state import (
 from medmost.features.reconciliation.audit.reads import read_record
 from medmost.features.reconciliation.audit.reservations import free_leaked_slot
 from medmost.features.reconciliation.audit.schemas import (
+    LETTER,
     MISSING_AT,
     WRONG_COPIES,
     AuditFinding,
@@ -437,10 +439,14 @@ def _describe_plan(context: Context, finding: AuditFinding, result: _BatchResult
         return f"person lost_{owner.detail}"
     if _keeps_returned_copy(finding, owner):
         return "gosuslugi keep"
+    is_document = context.kind(finding.kind).ending is Ending.VERSION
+    if is_document and owner is not None and owner.cause == Reason.NOT_WITHDRAWN:
+        return LETTER
     if finding.what == "orphan" or owner is None or pair_result is None:
         return "person"
     writes = [
-        f"{side} {op}" + (f" {', '.join(fields)}" if op == "put" else "")
+        f"{side} {'retract' if is_document and op == 'delete' else op}"
+        + (f" {', '.join(fields)}" if op == "put" else "")
         for side, (op, fields) in pair_result.writes.items()
     ]
     if writes:

@@ -113,6 +113,8 @@ _LABELS: Final[dict[str, Message]] = {
     "findings": _("Unknown differences"),
     # Manual actions during double entry
     "enter_gosuslugi": _("enter in Gosuslugi"),
+    "letter": _("ask REMD's operator to withdraw the document"),
+    "to_retract": _("cancel the document, or have it withdrawn"),
     "enter_emias": _("enter in EMIAS"),
     "correct": _("correct the system with the wrong value"),
     # Records that are held because they have returned to a replaced version

@@ -50,6 +50,8 @@ Scope = Literal["full", "sliced", "nightly"]
 - `sliced`: all records, in slices that any worker can execute.
 - `nightly`: recent changes and a rotating share of the other records, in slices.
 """
+LETTER: Final = "person letter"
+"""The plan for a document that only the operator of РЭМД can withdraw."""
 WRONG_COPIES: Final = frozenset(("outdated_copy", "misplaced_copy"))
 FOR_INFORMATION: Final = frozenset(("document_unknown", "changed_at_restore", "lost_at_restore"))
 """The types in `AuditReport.foreign` that are displayed together with the findings."""

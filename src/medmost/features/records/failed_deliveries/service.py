@@ -21,7 +21,7 @@ from medmost.features.records.failed_deliveries.schemas import (
     RetryFailedDeliveries,
 )
 from medmost.features.records.pairs.error_texts import failure_text
-from medmost.operations.effects import Damage, Effect, Loss, total_damage
+from medmost.operations.effects import Damage, Effect, Loss, as_channels_do
 from medmost.store.records import pairs
 from medmost.store.records.outbox import deliveries
 from medmost.store.transaction import Transaction
@@ -147,7 +147,9 @@ def damage_by_delivery(tx: Transaction, app: App, ids: list[str]) -> dict[str, t
 def _effect_of_dropping(work: WorkingSet, rows: list[deliveries.Delivery]) -> Effect:
     return Effect(
         targets=_targets(rows),
-        damage=total_damage(part for row in rows for part in _retractions(work, row)),
+        damage=as_channels_do(
+            work.context.mappings, (part for row in rows for part in _retractions(work, row))
+        ),
         losses=(UNSENT,),
     )
 

@@ -21,7 +21,7 @@ from medmost.store.records import audit_findings
 from medmost.store.records.audit_findings import StoredFinding
 from medmost.store.records.indexes import causes
 from medmost.store.records.outbox import deliveries
-from medmost.store.records.outbox.deliveries import Delivery
+from medmost.store.records.outbox.deliveries import Delivery, behind_since
 from medmost.store.records.pairs import PairRow
 from medmost.store.records.visible_records import VisibleRecords
 from medmost.store.transaction import Transaction
@@ -65,7 +65,7 @@ def on_display(app: App, work: WorkingSet, row: PairRow, finding: StoredFinding 
     edition = app.context.kind(pair.kind).sole_writer_sides and documents.registered_edition(work.tx, pair.id)
     if edition and app.drafts.catalog(work.tx).is_shown(edition) is False:
         return "no"
-    if shows_wrong_copy(pair, row.state, row.behind):
+    if shows_wrong_copy(pair, app.context.kind(pair.kind), row.state, row.behind):
         return "wrong"
     if Reason.CORRECTION_HELD in reasons:
         return "notice"
@@ -126,7 +126,7 @@ def describe_outdated(
         id_ = row.pair.id
         starts: dict[str, float | None] = {}  # by cause; the first cause is the one to remove
         if delivery := sending.deliveries.get((id_, Side.GOSUSLUGI)):
-            starts[sending.cause(delivery, row.pair)] = delivery.first_at
+            starts[sending.cause(delivery, row.pair)] = behind_since(delivery, row.pair)
         if id_ in held and held[id_].outdated:
             starts["held"] = held[id_].since
         if id_ in conflicts:

@@ -12,10 +12,13 @@ from medmost.domain.pair import Pair, Rejection, bare_code
 from medmost.domain.reasons import rejection_of
 from medmost.domain.record import Side
 from medmost.domain.states import View
+from medmost.domain.values.moscow_time import moscow_time
 from medmost.features.federal.documents.remd.error_table import advice_in
 from medmost.logging import mask
 from medmost.operations.rights import Right
 from medmost.operations.viewer import disclose, viewer_may
+from medmost.translation import Message
+from medmost.translation import gettext as _
 
 _OWN_CODES: Final = frozenset(
     {
@@ -80,3 +83,13 @@ def _reveal(pair: Pair, values: bool) -> bool:
 def _code(text: str) -> str:
     status = _HTTP_STATUS.match(text)
     return status[0] if status else mask(bare_code(text))
+
+
+def move_text(pair: Pair) -> Message:
+    """Return the two times of a moved booking, or one if only its address is new."""
+    move = pair.booking.move
+    assert move is not None
+    booked_for, start = (
+        Message(moscow_time(at), moscow_time(at, "en")) for at in (move.booked_for, move.start)
+    )
+    return _(t"Booked for {booked_for}, now at {start}") if booked_for != start else _(t"Now at {start}")

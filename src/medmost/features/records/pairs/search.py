@@ -11,7 +11,6 @@ from medmost.domain.states import PairState
 from medmost.domain.values import parse
 from medmost.domain.values.pair_ids import parse_pair_id
 from medmost.features.common.service import masked_key
-from medmost.features.federal.documents.remd.outcomes import registry_numbers
 from medmost.features.records.pairs.schemas import MANUAL_REVIEW_STATES
 from medmost.store.channels import documents
 from medmost.store.records import pairs, refs
@@ -19,6 +18,8 @@ from medmost.store.records.consents import links
 from medmost.store.records.consents.links import patient_index
 from medmost.store.records.patients import patients
 from medmost.store.transaction import Transaction
+from medmost.sync.pairs.registered_documents import registry_numbers
+from medmost.sync.pairs.working_set import WorkingSet
 from medmost.translation import gettext as _
 
 _MASKED_KEY_STATES: Final = (*MANUAL_REVIEW_STATES, PairState.CONFLICT, PairState.FOREIGN, PairState.BEHIND)
@@ -86,7 +87,7 @@ def _find_by_remd_number(tx: Transaction, app: App, number: str) -> list[int]:
     return [
         id_
         for id_, row in pairs.by_ids(tx, context.cipher, ids).items()
-        if number in registry_numbers(tx, context, row)
+        if number in registry_numbers(WorkingSet(tx, context), row)
     ]
 
 

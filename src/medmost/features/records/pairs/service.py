@@ -27,7 +27,6 @@ from medmost.features.common.service import (
     parse_record_key,
     resolve_kinds,
 )
-from medmost.features.federal.documents.remd.outcomes import registry_numbers
 from medmost.features.records.pairs import suspended
 from medmost.features.records.pairs.display import describe_outdated, on_display
 from medmost.features.records.pairs.error_texts import declined_text, failure_text, rejection_text
@@ -65,6 +64,7 @@ from medmost.store.transaction import Transaction
 from medmost.sync.pairs.appointments.forwarded_bookings import forwarded_kinds
 from medmost.sync.pairs.consents.authorization import visibility_of
 from medmost.sync.pairs.planning import plan_pair
+from medmost.sync.pairs.registered_documents import registry_numbers
 from medmost.sync.pairs.working_set import WorkingSet
 from medmost.sync.waits.postpone import PARENT_REASON_PREFIX
 from medmost.systems.channels import EXCHANGE
@@ -259,7 +259,7 @@ def _build_card(tx: Transaction, app: App, row: PairRow, include_values: bool) -
         display=visibility_of(work, row).display if is_personal else "",
         visible=visible,
         outdated=outdated.get(row.pair.id),
-        remd_numbers=registry_numbers(tx, app.context, row),
+        remd_numbers=registry_numbers(WorkingSet(tx, app.context), row),
         reasons=list(review_reasons(row.pair)),
         withheld_for=_withheld_for(app, row),
         unsynchronized=[field.name for field in app.context.kind(kind_name).fields if field.only],
@@ -349,7 +349,7 @@ def _delivery(row: deliveries.Delivery, pair: Pair, include_values: bool) -> Pai
         side=row.side,
         state=DeliveryState.FAILED if row.is_failed else row.state,
         attempts=row.attempts,
-        since=row.first_at,
+        since=deliveries.behind_since(row, pair),
         next=row.not_before,
         reason=row.reason,
         why=message.as_dict(),

@@ -9,6 +9,13 @@ down_revision = "0064"
 def upgrade() -> None:
     op.execute("CREATE INDEX delivery_awaits_final ON delivery (pair) WHERE reason = 'final'")
     op.execute("UPDATE account SET organization = '' WHERE role IN ('admin', 'doctor')")
+    # Planning ends the letters about canceled documents, and opens the calls about moved bookings.
+    op.execute(
+        "INSERT INTO pair_recheck (pair, side, due_at) SELECT pair, '', 0 FROM ("
+        "SELECT pair FROM pair_cause WHERE cause = 'not_withdrawn' UNION "
+        "SELECT pair FROM booking WHERE act = 'book' AND at > (SELECT MAX(at) FROM booking) - 366 * 86400"
+        ") AS due WHERE pair IN (SELECT id FROM pair WHERE id = due.pair) ON CONFLICT (pair, side) DO NOTHING"
+    )
     # In the other roles, a limit now locks the account (`UserAccount.is_locked`), so nobody gains access.
     op.execute(
         "DELETE FROM console_session "

@@ -8,6 +8,7 @@ from typing import Any
 
 import msgspec
 
+from medmost.domain.pair import Pair
 from medmost.domain.record import Side
 from medmost.domain.states import DeliveryState
 from medmost.domain.traffic.priorities import FIRST_HISTORY_RANK, URGENT_RANK, Lane, history_rank
@@ -481,6 +482,11 @@ def of_pairs_read_since(tx: Transaction, kind: str, since: float) -> list[tuple[
         "WHERE delivery.kind = ? AND (pair.g_seen_at > ? OR pair.e_seen_at > ?)"
     )
     return list(tx.execute(query, (kind, since, since)))
+
+
+def behind_since(delivery: Delivery, pair: Pair) -> float:
+    """Return when a delivery's target became outdated. A document's wait restarts `first_at`."""
+    return (delivery.side == Side.GOSUSLUGI and pair.delivery.waiting_since) or delivery.first_at
 
 
 def oldest_at(tx: Transaction) -> float | None:

@@ -13,6 +13,7 @@ from cryptography.hazmat.primitives.ciphers.aead import AESSIV
 
 from medmost.crypto.cipher import Cipher
 from medmost.crypto.kdf import derive
+from medmost.domain.results.pair_part import ErasedSet
 from medmost.store.records import counterparts
 from medmost.store.records.counterparts import Counterpart, RecordId
 from medmost.store.records.reads import pending_reads
@@ -28,6 +29,7 @@ class ErasedRecordId(NamedTuple):
     side: str
     ref: str
     counterpart: Counterpart | None = None
+    documents: ErasedSet | None = None
 
 
 def _owner_and_key(cipher: Cipher, index: bytes) -> tuple[bytes, AESSIV]:
@@ -71,9 +73,13 @@ def request_reads(tx: Transaction, cipher: Cipher, index: bytes) -> None:
 
 def counterparts_of(tx: Transaction, cipher: Cipher, index: bytes) -> dict[RecordId, Counterpart]:
     """Return what each record of the owner of `index` was last paired with."""
+    return _latest_counterparts(of_patient(tx, cipher, index))
+
+
+def of_patient(tx: Transaction, cipher: Cipher, index: bytes) -> list[ErasedRecordId]:
     owner, key = _owner_and_key(cipher, index)
     rows = tx.execute("SELECT body FROM erased_record WHERE owner = ? AND body != ?", (owner, _COMPLETE))
-    return _latest_counterparts(_decrypt(key, [body for (body,) in rows]))
+    return _decrypt(key, [body for (body,) in rows])
 
 
 def _decrypt(key: AESSIV, bodies: Iterable[bytes]) -> list[ErasedRecordId]:

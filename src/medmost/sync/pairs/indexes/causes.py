@@ -4,6 +4,7 @@ from collections.abc import Iterable, Mapping
 
 from msgspec.structs import replace
 
+from medmost.domain.kinds import Ending
 from medmost.domain.organizations.pair_part import HiddenCause
 from medmost.domain.pair import Pair, bare_code
 from medmost.domain.reasons import (
@@ -27,9 +28,12 @@ from medmost.store.records.indexes.causes import PairCause
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context
+from medmost.sync.pairs.registered_documents import may_still_cancel
+from medmost.sync.pairs.working_set import WorkingSet
 
 MAX_DETAIL_LENGTH = 120
-_REJECTED_CORRECTION = {Reason.NOT_WITHDRAWN, Reason.CORRECTION_HELD, Reason.REJECTED}
+_REJECTED_CANCELLATION = {Reason.NOT_WITHDRAWN, Reason.REJECTED}
+_REJECTED_CORRECTION = {*_REJECTED_CANCELLATION, Reason.CORRECTION_HELD}
 _NO_NEXT_VERSION = ("MM-DOC-", "MM-REMD-VERSION", "RESTRICT_NEW_VERSION")
 """The codes of documents that medmost cannot make, and of versions that РЭМД forbids."""
 
@@ -46,8 +50,9 @@ def index_causes(tx: Transaction, context: Context, rows: Iterable[PairRow], now
     ended = {}
     for row in rows:
         pair = row.pair
-        exposed = shows_wrong_copy(pair, row.state, row.behind) and context.kind(pair.kind).personal
-        if cause := _cause(context, row, exposed=exposed):
+        declared = context.declared_kind(pair.kind)
+        exposed = shows_wrong_copy(pair, declared, row.state, row.behind) and declared.personal
+        if cause := _cause(tx, context, row, exposed=exposed):
             state = str(row.state)
             detail = _detail(pair, cause)
             variant = _variant(context, pair) if state == PairState.INVALID else ""
@@ -73,11 +78,11 @@ def index_causes(tx: Transaction, context: Context, rows: Iterable[PairRow], now
         causes.delete(tx, list(ended))
 
 
-def _cause(context: Context, row: PairRow, *, exposed: bool) -> str | None:
+def _cause(tx: Transaction, context: Context, row: PairRow, *, exposed: bool) -> str | None:
     """Return the cause under which a pair is listed, or None if it needs no operator."""
     if row.state in causes.STATES:
-        if _is_rejected_version(context, row.pair):
-            return Reason.CORRECTION_HELD
+        if cause := _cause_of_rejected_version(tx, context, row):
+            return cause
         kind = context.declared_kind(row.pair.kind)
         # Only the question of whose record it is needs an answer (rule: unsent-records-are-quiet).
         if kind.personal and is_never_sent(row.pair, kind):
@@ -90,15 +95,20 @@ def _cause(context: Context, row: PairRow, *, exposed: bool) -> str | None:
     return None if cause == UNLINKED_REQUEST and not is_unlinked else cause
 
 
-def _is_rejected_version(context: Context, pair: Pair) -> bool:
-    """Return whether a document is outdated only because of a rejection by РЭМД that can be resolved.
+def _cause_of_rejected_version(tx: Transaction, context: Context, row: PairRow) -> str | None:
+    """Return the cause if a document is wrong only because of a rejection by РЭМД that can be resolved.
 
     The next version then replaces the document, so the task is the rejection and not a withdrawal.
     """
-    if pair.rejection is None or pair.rejection.code.startswith(_NO_NEXT_VERSION):
-        return False
-    is_document = context.declared_kind(pair.kind).channel == "remd"
-    return is_document and reported_reasons(pair) == _REJECTED_CORRECTION
+    pair = row.pair
+    is_document = context.declared_kind(pair.kind).ending is Ending.VERSION
+    if not is_document or pair.rejection is None or pair.rejection.code.startswith(_NO_NEXT_VERSION):
+        return None
+    reasons = reported_reasons(pair)
+    # Nobody can correct a deleted result, so its rejected canceling version ends in a letter after a day.
+    if reasons == _REJECTED_CANCELLATION and may_still_cancel(WorkingSet(tx, context), row):
+        return str(row.state)
+    return Reason.CORRECTION_HELD if reasons == _REJECTED_CORRECTION else None
 
 
 def _store_hidden_causes(tx: Transaction, rows: Mapping[int, PairRow]) -> None:

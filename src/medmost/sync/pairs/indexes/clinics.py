@@ -47,6 +47,11 @@ def clinic_of(row: PairRow) -> str:
     return next((clinic for fields in side_fields if (clinic := organization(fields))), "")
 
 
+def known_clinic(tx: Transaction, row: PairRow) -> str:
+    """Return the OID of the record's clinic, also if its values are no longer stored."""
+    return clinic_of(row) or record_clinics.of_pairs(tx, [row.pair.id]).get(row.pair.id, "")
+
+
 def index_listed(tx: Transaction, context: Context, rows: Iterable[PairRow]) -> None:
     """Store the clinics of listed pairs, including records that have never been valid."""
     clinics = [(row.pair.id, clinic) for row in rows if (clinic := clinic_of_listed(context, row))]

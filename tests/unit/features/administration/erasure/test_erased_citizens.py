@@ -451,7 +451,7 @@ async def test_task_about_a_wrong_document_keeps_only_its_number_and_clinic(tmp_
         await remd.sign_all(env, tmp_path)
         await register.work()
         await remd.deliver(env)
-        env.emias.remove("result", ref)
+        env.emias.edit("result", ref, confidentialityCode="NOPAT")
         await remd.deliver(env)
 
         async def pairs():

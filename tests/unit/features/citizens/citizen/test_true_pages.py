@@ -279,7 +279,7 @@ async def test_document_is_warned_of_until_it_is_withdrawn(tmp_path: Path, event
             assert (view.state, view.warning[:23]) == ("not_withdrawn", "The clinic has canceled")
         await release_pair(app, ReleasePair(pair=record.id, withdrawn=True))
         assert await warnings() == ([], 0)
-        assert {view.state for view in await listed(env)} <= {"clinic_only"}
+        assert {view.state for view in await listed(env)} <= {"recalled"}
 
 
 @pytest.mark.slow

@@ -35,7 +35,7 @@ async def test_withdrawal_is_requested_from_the_operator_by_number(tmp_path: Pat
         if is_moved:
             env.emias.edit("result", ref, policyNumber=BORIS)
         else:
-            env.emias.remove("result", ref)
+            env.emias.edit("result", ref, confidentialityCode="NOPAT")
         await deliver(env)
         app = app_of(env, tmp_path)
         details, group = await only_letter(app)

@@ -181,7 +181,7 @@ async def test_withdrawn_document_is_neither_listed_nor_served(tmp_path: Path) -
         env.backend.emias.remove("result", deleted)
         env.backend.emias.edit("result", moved, policyNumber="7756410834100027")
         await add_results(env, result("unsigned"))
-        (waiting,) = await unsigned(env)
+        (waiting,) = [document for document in await unsigned(env) if document.version == 1]
         assert (await page_of(doctor)).xpath("//@data-signed") == [str(ids[0])]
         query = [("ids", id_) for id_ in (*ids, waiting.id)]
         _, files = await doctor.request("GET", "/api/v1/documents/own/files", params=query)

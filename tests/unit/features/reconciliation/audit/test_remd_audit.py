@@ -12,6 +12,7 @@ from medmost.features.federal.documents.cda.parse import organization_and_patien
 from medmost.features.reconciliation.audit.compare import audit
 from medmost.features.reconciliation.audit.repair import plan, repair
 from medmost.features.reconciliation.audit.schemas import AuditReport
+from medmost.store.channels import documents
 from medmost.systems.http.transport import HttpResponse
 from medmost.systems.soap.envelope import fault
 from support.documents.clinic import clinic, deliver, record, sign_all
@@ -60,8 +61,11 @@ async def test_lost_document_is_found_and_registered_again(
         assert finding.refs["emias"] in env.emias.refs("result")
         assert finding.key
         assert await run_repair(env, report) == 1
+        register._number = lambda _: "186.77.27.01.000000777"
         await register.work()
         assert register.registered[lost] == file
+        document = await env.database.read(lambda tx: documents.by_uid(tx, env.context.cipher, lost))
+        assert document.contents.emdr_id == "186.77.27.01.000000777"
         assert (await run_audit(env)).healthy
 
 

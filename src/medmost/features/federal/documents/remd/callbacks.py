@@ -288,6 +288,9 @@ def _store_result(
 ) -> Outcome | None:
     """Store a result in its document, and return the outcome of its write, or None if it is ignored."""
     is_awaited = document.state is DocumentState.SENT and related_id in ("", document.contents.message)
+    is_outdated = bool(document.contents.emdr_id) and related_id in document.contents.earlier_messages
+    if is_outdated or document.state is DocumentState.WITHDRAWN:  # РЭМД repeats an earlier result
+        return None
     if response.what == "taken" or not (response.what == "registered" or is_awaited):
         return None
     updated, response = store_response(tx, context, document, response)

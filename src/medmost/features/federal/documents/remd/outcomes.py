@@ -11,10 +11,11 @@ import msgspec
 
 from medmost.domain.errors import Refused, Stale
 from medmost.domain.merge import changed
+from medmost.domain.reasons import Reason
 from medmost.domain.record import Observation, Side
-from medmost.domain.results.canceled_results import as_shown
+from medmost.domain.results.canceled_results import as_shown, is_canceled_result
 from medmost.domain.results.corrections import corrected_fields
-from medmost.domain.states import DocumentState
+from medmost.domain.states import DocumentState, Presence
 from medmost.domain.summaries import is_cancelled
 from medmost.domain.wait_reasons import WaitReason
 from medmost.features.federal.documents.cda.parse import organization_and_patient
@@ -67,6 +68,12 @@ class StoredResponse(NamedTuple):
     response: RemdResponse
 
 
+def with_message(contents: documents.DocumentContents, message: str) -> documents.DocumentContents:
+    """Return a document's contents with the ID of the message that submits it next."""
+    earlier = tuple(filter(None, (*contents.earlier_messages, contents.message)))[-MAX_EARLIER_MESSAGES:]
+    return msgspec.structs.replace(contents, message=message, earlier_messages=earlier)
+
+
 def mark_sent(
     tx: Transaction, context: Context, document: StoredDocument, message: str, write: Write | None
 ) -> StoredDocument:
@@ -74,11 +81,8 @@ def mark_sent(
 
     `write` is the write that this document delivers, or None if an earlier document is only being resent.
     """
-    earlier = filter(None, (*document.contents.earlier_messages, document.contents.message))
     contents = msgspec.structs.replace(
-        document.contents,
-        message=message,
-        earlier_messages=tuple(earlier)[-MAX_EARLIER_MESSAGES:],
+        with_message(document.contents, message),
         is_repeated=document.state is DocumentState.SENT,
         taken=False,
         is_version_forbidden=False,
@@ -130,13 +134,13 @@ def store_response(
 ) -> StoredResponse:
     """Store a response from РЭМД.
 
-    Registration is final. A later response can only add a missing registry number.
+    Registration is final. A later response can only change the registry number, as after a repair.
     """
     current = documents.by_id(tx, context.cipher, document.id)
     if current is None:
         return StoredResponse(None, response)
     if current.state is DocumentState.REGISTERED:
-        if not current.contents.emdr_id and response.emdr_id:
+        if response.emdr_id not in ("", current.contents.emdr_id):
             numbered = msgspec.structs.replace(current.contents, emdr_id=response.emdr_id)
             current = msgspec.structs.replace(current, contents=numbered)
             documents.save(tx, context.cipher, current)
@@ -160,7 +164,7 @@ def store_response(
     contents = _after_verdict(current.contents, response, context.clock.now())
     updated = _transition(tx, context, current, _STATES[response.what], contents)
     if updated.state is not current.state and (figure := _FIGURES.get(updated.state)):
-        monthly_counts.add(tx, updated.changed_at, {Key(figure): 1}, context.writer)
+        monthly_counts.add(tx, updated.changed_at, {Key(figure, kind=updated.edition): 1}, context.writer)
     act = "refused" if response.what == "returned" else response.what
     entry = {"act": f"document.{act}", "document": document.id}
     journal.append(tx, context.writer, updated.changed_at, entry, [document.pair])
@@ -257,9 +261,12 @@ def can_serve_file(tx: Transaction, context: Context, document: StoredDocument) 
     is_outdated = decision.is_copy_retracted or lacks_cancellation
     # A version that is still being registered replaces the retracted one.
     is_retracted = is_outdated and document.state is DocumentState.REGISTERED
+    is_true = decision.may_disclose and not is_retracted
+    # The canceling version of a deleted result states no value, and is the one file that remains true.
+    if row.pair.emias.presence == Presence.GONE and _is_canceling(context, document):
+        is_true = not (decision.is_withheld or Reason.REASSIGNED in decision.reasons)
     return (
-        decision.may_disclose
-        and not is_retracted
+        is_true
         and not _is_corrected(context, document, row)
         and work.same_patient(document.patient, row.patient_index)
         and authorize(work, document.patient) is Access.ALLOWED
@@ -268,6 +275,11 @@ def can_serve_file(tx: Transaction, context: Context, document: StoredDocument) 
         # РЭМД then rejects the request, and the document is reviewed before it is sent again.
         and not _would_register_note(context, document, row)
     )
+
+
+def _is_canceling(context: Context, document: StoredDocument) -> bool:
+    stated = context.mappings[document.kind].read(Side.GOSUSLUGI, document.contents.record or {}).fields
+    return is_canceled_result(document.kind, stated)
 
 
 def _is_corrected(context: Context, document: StoredDocument, row: PairRow) -> bool:
@@ -315,27 +327,6 @@ def is_authorized(work: WorkingSet, document: StoredDocument) -> bool:
     work.load([document.pair])
     row = work.rows.get(document.pair)
     return authorize(work, document.patient, row.pair if row else None) is Access.ALLOWED
-
-
-def registered_versions(tx: Transaction, context: Context, row: PairRow) -> list[StoredDocument]:
-    """Return the documents that make up a record's copy, which may have been separated from their pair."""
-    ref = row.pair.gosuslugi.ref or ""
-    if context.declared_kind(row.pair.kind).channel != "remd" or not ref.isdecimal():
-        return []
-    work = WorkingSet(tx, context)
-    return [
-        document
-        for document in documents.of_pair(tx, context.cipher, int(ref))
-        if document.state is DocumentState.REGISTERED
-        and work.same_patient(document.patient, row.patient_index)
-    ]
-
-
-def registry_numbers(tx: Transaction, context: Context, row: PairRow) -> list[str]:
-    """Return the РЭМД numbers of a record's copy. Those of a wrong copy outlast its patient's erasure."""
-    if copy := row.pair.ownership.erased_copy:
-        return [entry.number for entry in copy.documents if entry.number]
-    return [item.contents.emdr_id for item in registered_versions(tx, context, row) if item.contents.emdr_id]
 
 
 def as_observation(document: StoredDocument) -> Observation:

@@ -138,10 +138,19 @@ class Registration:
 
     async def resubmit(self, document: StoredDocument) -> None:
         """Resubmit a registered document that РЭМД has lost. Its local state remains registered."""
-        card = await self._database.read(lambda tx: self._build_card(tx, document))
-        response = await self.remd.register(card, str(uuid4()), self._context.clock.now())
+        message_id = new_message_id(document.id)
+
+        def prepare(tx: Transaction) -> DocumentCard:  # РЭМД may answer this message with a new number
+            contents = outcomes.with_message(document.contents, message_id)
+            documents.save(tx, self._context.cipher, msgspec.structs.replace(document, contents=contents))
+            return self._build_card(tx, document)
+
+        card = await self._database.write(prepare)
+        response = await self.remd.register(card, message_id, self._context.clock.now())
         if response.error is not None:
             raise response.error
+        store = partial(outcomes.store_response, context=self._context, document=document, response=response)
+        await self._database.write(store)
 
     async def find_document(self, document: StoredDocument) -> RemdResponse | None:
         """Search РЭМД for a document that was sent.
@@ -280,9 +289,12 @@ class Registration:
                 [DataProblem("", *_(t"the dictionary {oid} is not loaded")) for oid in missing]
             )
         contents = document.contents
-        source = self._context.load_pairs(tx, [document.pair])[document.pair].pair.emias.doc
+        pair = self._context.load_pairs(tx, [document.pair])[document.pair].pair
         mapping = self._context.mappings[document.kind]
-        record = mapping.read(Side.EMIAS, source).fields if source is not None else {}
+        if (source := pair.emias.doc) is not None:
+            record = mapping.read(Side.EMIAS, source).fields
+        else:  # the canceling version of a deleted result
+            record = (pair.gosuslugi.current or {}) | (contents.header or {})
         department = load_organization(tx, self._context, record.get("organization_oid")) or {}
         return DocumentCard(
             record=record,

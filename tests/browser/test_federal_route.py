@@ -35,7 +35,16 @@ from support.e2e import small_fhir_clinic as clinic
 from support.e2e.empty_simulator import wait_for_rehearsal_files
 from support.e2e.gateways import SECRET
 from support.e2e.guides import NUMBERED_STEP, read_guide, run_shell
-from support.e2e.processes import Body, Process, Systems, medmost, run_operation, until, wait_until_ready
+from support.e2e.processes import (
+    Body,
+    Process,
+    Systems,
+    medmost,
+    run_operation,
+    try_operation,
+    until,
+    wait_until_ready,
+)
 
 pytestmark = [*MARKS, pytest.mark.timeout(900)]
 MAX_COMMANDS = 20
@@ -239,12 +248,16 @@ async def sign_documents(site: Site, page: Page, doctor: str, count: int) -> Non
     await expect(page.locator("[data-result=accepted]")).to_have_count(count)
 
 
-async def book_and_cancel(site: Site, page: Page) -> None:
+async def book(page: Page) -> None:
     await page.get_by_role("link", name="Записаться к врачу").click()
     await page.locator("ul.list a").first.click()
     await page.locator("ul.list a").first.click()
     await page.locator("ul.choice button").last.click()
     await expect(page.get_by_role("status")).to_contain_text("Вы записаны")
+
+
+async def book_and_cancel(site: Site, page: Page) -> None:
+    await book(page)
     assert await site.statuses("Appointment") == ["booked"]
     await page.get_by_text("Отменить запись").click()
     await page.get_by_role("button", name="Отменить приём").click()
@@ -257,6 +270,46 @@ async def book_and_cancel(site: Site, page: Page) -> None:
         )
 
     await until(is_canceled, "the cancellation on the FHIR server")
+
+
+async def causes(site: Site) -> list[str]:
+    await try_operation(site.systems, "sync")
+    return [cause for task in await run_operation(site.systems, "tasks.list") for cause in task["causes"]]
+
+
+async def book_and_move(site: Site, page: Page) -> None:
+    await book(page)
+    (visit,), (slot,) = [
+        [entry["resource"] for entry in (await site.send("GET", f"{site.fhir}/{search}"))["entry"]]
+        for search in ("Appointment?status=booked", "Slot?status=free")
+    ]
+    await site.send("PUT", f"{site.fhir}/Slot/{slot['id']}", slot | {"status": "busy"})
+    time = {"start": slot["start"], "end": slot["end"], "slot": [{"reference": f"Slot/{slot['id']}"}]}
+    await site.send("PUT", f"{site.fhir}/Appointment/{visit['id']}", visit | time)
+
+    async def needs_call() -> bool:
+        return "moved_booking" in await causes(site)
+
+    await until(needs_call, "the task for a call")
+    await reload_until(page, "[data-visit]:has-text('Отменена')", 2)
+
+
+async def erase_link_and_retract(site: Site, browser: MonitoredBrowser, portal: Page, doctor: str) -> None:
+    """The citizen has one document throughout, although its second version follows an erasure."""
+    listed = await portal.locator("[data-document]").get_attribute("data-document")
+    await run_operation(site.systems, "person.erase", policy=site.citizen["policy_number"])
+    await link_policy(site, await browser.page())
+    await sign_documents(site, await browser.page(), doctor, count=1)
+    await reload_until(portal, f"[data-document]:not([data-document='{listed}'])", 1)
+    await expect(portal.locator("[data-document]")).to_have_text([re.compile("Гемоглобин.*141", re.DOTALL)])
+
+    url = f"{site.fhir}/DiagnosticReport/r0"
+    await site.send("PUT", url, await site.send("GET", url) | {"status": "entered-in-error"})
+    await causes(site)
+    await sign_documents(site, await browser.page(), doctor, count=1)
+    await reload_until(portal, "[data-document]:has-text('Исследование отменено')", 1)
+    await expect(portal.locator("[data-document]")).not_to_contain_text("141 г/л")
+    assert "not_withdrawn" not in await causes(site)
 
 
 async def test_guides_lead_from_an_empty_directory_to_a_result_and_a_booking(
@@ -289,6 +342,8 @@ async def test_guides_lead_from_an_empty_directory_to_a_result_and_a_booking(
         await reload_until(citizen, "[data-document]", 1)  # the other document is the paper patient's
         await expect(citizen.locator("[data-document]")).to_contain_text(re.compile("Гемоглобин.*141"))
         await book_and_cancel(site, citizen)
+        await book_and_move(site, citizen)
+        await erase_link_and_retract(site, browser, citizen, doctor)
 
         code, output = await run_printed(site, audit, database)
         assert code == 0, output

@@ -11,6 +11,7 @@ from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.indexes import clinics
 from medmost.upgrades import (
     acknowledgments,
+    document_people,
     held_pairs,
     indexes,
     leftover_values,
@@ -70,6 +71,7 @@ STEPS: Final = (
     Step("upgrade.slot_rows", slot_rows.convert),
     Step(clinics.POSITION_SETTING, indexes.index_owning_clinics),
     Step("upgrade.offered_slots", offered_slots.close),
+    Step("upgrade.document_people", document_people.convert),
 )
 """The steps that delay the start run first, and then the others, each group in this order."""
 

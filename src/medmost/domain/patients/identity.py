@@ -267,6 +267,12 @@ def completed(person: Person, source: Person) -> Person:
     return msgspec.structs.replace(person, **missing)
 
 
+def contradictions_between(a: Person, b: Person) -> tuple[str, ...]:
+    """Return those of the SNILS, birth date, first name and sex that both records have, and that differ."""
+    snils = _compare_values(a.snils, b.snils)
+    return _contradictions(a, b, snils, _compare_values(a.birth_date, b.birth_date))
+
+
 def _contradictions(a: Person, b: Person, snils: Agreement, birth: Agreement) -> tuple[str, ...]:
     """Return the differing attributes that are unlikely to change for one patient.
 

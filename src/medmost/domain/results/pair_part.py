@@ -80,6 +80,13 @@ class ErasedSet(msgspec.Struct, frozen=True):
     clinic: str = ""
 
 
+class CardCheck(Enum):
+    """The comparison of a document with its patient's card. The value is stored."""
+
+    DUE = "due"
+    HELD = "held"  # an upgrade has found another SNILS, and an operator checks the card first
+
+
 class ResultPart(msgspec.Struct):
     """What the citizen was shown of a result, and how the result has changed since."""
 
@@ -92,4 +99,5 @@ class ResultPart(msgspec.Struct):
     keeps_copy: bool = False
     # When the record got another doctor, until that doctor's document is registered.
     doctor_changed_at: float = 0.0
+    card_check: CardCheck | None = None
     erased_set: ErasedSet | None = None  # the pair continues it

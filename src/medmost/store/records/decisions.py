@@ -12,7 +12,7 @@ from medmost.domain.patients.pair_part import ErasedCopy, Filing
 from medmost.domain.reads.pair_part import Retained, Suspicion
 from medmost.domain.record import Fields, Side
 from medmost.domain.requests.pair_part import Applicant
-from medmost.domain.results.pair_part import Correction, ErasedSet, Shown
+from medmost.domain.results.pair_part import CardCheck, Correction, ErasedSet, Shown
 from medmost.domain.safety_stops import FieldFlip
 from medmost.domain.states import Hold
 
@@ -83,6 +83,7 @@ class Decisions(msgspec.Struct, rename=_STORED_NAMES, omit_defaults=True):
     outdated_since: dict[str, float] = {}
     former_copy_of: int | None = None
     move: Move | None = None
+    card_check: CardCheck | None = None
     erased_set: ErasedSet | None = None
     waiting_since: float = 0.0
 

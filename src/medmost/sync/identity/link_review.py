@@ -35,6 +35,7 @@ from medmost.sync.identity.decisions import merge_people
 from medmost.sync.identity.review import protect_erased_patients, review_policies, separate_patients
 from medmost.sync.pairs.consents.authorization import expiry_of
 from medmost.sync.pairs.context import Context
+from medmost.sync.pairs.document_cards import request_comparison
 from medmost.sync.pairs.patients.owners import related_numbers
 from medmost.sync.pairs.patients.policy_identity import (
     PolicySnapshot,
@@ -120,7 +121,17 @@ class LinkReview:
         moved = {row.patient_index for row in work.open_pairs(self.changes if contested else ())}
         separate_patients(work, numbers | (contested & moved))
         self.affected |= related_numbers(work, numbers)
-        for row in work.personal_records(self.affected):
+        # A document follows a card that this review has accepted (rule: document-follows-card).
+        accepted = [
+            work.group(self._index(new))
+            for old, new in zip(stored, reviewed, strict=True)
+            if not new.suspension and (old != new or self.changes)
+        ]
+        rows = [
+            *request_comparison(work, set[bytes]().union(*accepted)),
+            *work.personal_records(self.affected),
+        ]
+        for row in {row.pair.id: row for row in rows}.values():
             replan(work, row)
         # A number loses its consent if its link ends, expires or stops covering it.
         consented = [groups[link.id] for link in stored if link.suspension not in ENDING_SUSPENSIONS]

@@ -12,6 +12,7 @@ from medmost.domain.pair import Pair, Rejection
 from medmost.domain.pairing import confirm_delete
 from medmost.domain.reasons import DISCARD_CODE, Reason, review_reason
 from medmost.domain.record import BOTH, Side
+from medmost.domain.results.pair_part import CardCheck
 from medmost.domain.states import Hold, Missing, Presence
 from medmost.store.channels import citizen_reports
 from medmost.store.records.outbox.deliveries import Delivery
@@ -50,6 +51,8 @@ def end_first_reason(
         pair.holds.discard(Hold(reason))
     elif reason in (Reason.WRITE_NOT_SHOWN, Reason.WENT_BACK):
         _repeat_suspected_read(pair, work.now, accept=accept)
+    elif reason is Reason.OTHER_SNILS:
+        pair.result.card_check = CardCheck.DUE
     elif reason is Reason.LOST_BOOKING and accept:
         pair.booking.lost_booking_until = 0.0
     elif reason is Reason.MOVED_VALUE and accept:

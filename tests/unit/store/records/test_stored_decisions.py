@@ -80,6 +80,7 @@ STORED = {
 """What release 0.12.0 stores for a pair in which every field is set."""
 ADDED = {
     "move": {"booked_for": 1.0, "start": 2.0},
+    "card_check": "due",
     "erased_set": {"version": 2, "content": "record", "source": "r1"},
     "waiting_since": 24.0,
 }

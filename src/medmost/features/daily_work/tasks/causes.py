@@ -111,6 +111,16 @@ CAUSES: Final = {
         command="records release --withdrawn",
     ),
     **_review("misplaced", "MM-LINK-NUMBER-REUSED", _COMPARE, request=_CONFIRM_PATIENT),
+    **_review(
+        "other_snils",
+        "",
+        Label(
+            "Have the clinic check each card's SNILS, and then check the records again. If the SNILS still "
+            "differs, the document gets a letter to REMD's operator, and its doctor signs a new one."
+        ),
+        request=_CONFIRM_PATIENT,
+        command="records release",
+    ),
     "withdrawing": Cause(
         Label("a wrong or outdated copy awaits withdrawal"), "", _AUTOMATIC, severity=CRITICAL
     ),

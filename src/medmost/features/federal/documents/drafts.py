@@ -2,7 +2,7 @@
 
 import hashlib
 import re
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from datetime import date, datetime
 from enum import Enum, auto
 from pathlib import Path
@@ -52,9 +52,9 @@ from medmost.mapping.local_codes import report_codes, row_codes
 from medmost.store.channels import documents
 from medmost.store.records import pairs
 from medmost.store.records.pairs import PairRow
-from medmost.store.records.patients import patients
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context
+from medmost.sync.pairs.document_cards import current_card
 from medmost.sync.pairs.registered_documents import header_of
 from medmost.systems.fhir.normalize.patient import type_by_number
 from medmost.translation import Message, join
@@ -454,15 +454,9 @@ class DraftBuilder:
 
     def holder(self, tx: Transaction, row: PairRow) -> PolicyHolder:
         """Return the patient's current policy. The record itself may refer to a previous policy."""
-        context = self._context
-        patient = row.patient_index
-        if patient is None:
+        if (card := current_card(tx, self._context, row.patient_index)) is None:
             return PolicyHolder("", {})
-        for index in _policy_numbers(tx, patient):
-            for policy in context.load_pairs(tx, pairs.ids_of_patient(tx, index, ["policy"])).values():
-                if not policy.pair.closed and policy.pair.emias.current is not None:
-                    return PolicyHolder(str(policy.pair.id), _with_policy_type(policy.pair.emias.current))
-        return PolicyHolder("", {})
+        return PolicyHolder(str(card.pair.id), _with_policy_type(card.pair.emias.current or {}))
 
     def _load_organization(self, tx: Transaction, record: Fields) -> Fields | None:
         """Return the parent organization, or else the subdivision, which has the same identifiers."""
@@ -492,12 +486,6 @@ def _with_policy_type(policy: Fields) -> Fields:
         return policy
     code = type_by_number(str(policy.get("policy_number") or ""))
     return policy | {"policy_type": {"2": "temporary", "3": "single"}.get(code)}
-
-
-def _policy_numbers(tx: Transaction, patient: bytes) -> Iterator[bytes]:
-    """Yield a patient's number, and look up the other numbers only if they are needed."""
-    yield patient
-    yield from sorted(patients.group(tx, patient) - {patient})
 
 
 def _digest(*values: object) -> bytes:

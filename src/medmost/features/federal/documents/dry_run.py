@@ -11,7 +11,6 @@ from medmost.domain.rollout.stages import Stage
 from medmost.features.federal.documents.cda.render import DataProblem
 from medmost.features.federal.documents.dictionaries import store as dictionaries
 from medmost.features.federal.documents.drafts import Draft, DraftBuilder
-from medmost.features.federal.documents.visibility import document_kinds
 from medmost.features.rollout.stages.schemas import DocumentLack, PlannedCounts
 from medmost.store import settings
 from medmost.store.controls import stages as kind_stages
@@ -51,7 +50,7 @@ class PlannedDocuments:
             self._cache = {}
             self._sources = sources
             self._cache_cleared_at = now
-        for kind in document_kinds(self._engine.context):
+        for kind in self._engine.context.document_kinds:
             if stages[kind].stage != Stage.SHADOW:
                 self._cache.pop(kind, None)
                 continue

@@ -33,7 +33,7 @@ from medmost.features.federal.documents.schemas import (
 )
 from medmost.features.federal.documents.signatures import has_signing_time, invalid_signature
 from medmost.features.federal.documents.signing_queue import document_changed_error, sign
-from medmost.features.federal.documents.visibility import document_kinds, visibility_warnings
+from medmost.features.federal.documents.visibility import visibility_warnings
 from medmost.features.federal.documents.wrong_units import wrong_units
 from medmost.operations.rights import Right
 from medmost.operations.viewer import disclose, viewer_may
@@ -85,7 +85,7 @@ async def list_documents(app: App, request: ListDocuments) -> DocumentList:
             counts=documents.count(tx),
             withheld=withheld.value,
             withheld_margin=withheld.margin,
-            warnings=visibility_warnings(tx, app.drafts, document_kinds(app.context)),
+            warnings=visibility_warnings(tx, app.drafts, app.context.document_kinds),
             stopped=[
                 StoppedOrganization(organization=organization, code=block.code, since=block.since)
                 for organization, block in blocked_organizations.active_blocks(tx).items()

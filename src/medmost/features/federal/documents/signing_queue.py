@@ -361,9 +361,7 @@ def review_waiting_files(tx: Transaction, drafts: DraftBuilder, *, is_service: b
 
 def retry_missing_data(tx: Transaction, context: Context) -> int:
     """Release records that were rejected for missing data, because a new dictionary may supply a code."""
-    kinds = [
-        name for name, mapping in context.mappings.items() if Side.GOSUSLUGI in mapping.kind.sole_writer_sides
-    ]
+    kinds = context.document_kinds
     ids = pairs.ids_in_states(tx, kinds, ["refused"], 10_000) if kinds else []
     return release(tx, context, ids, MISSING_DATA_CODE)
 

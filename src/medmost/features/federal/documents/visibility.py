@@ -2,7 +2,6 @@
 
 from collections.abc import Iterable
 
-from medmost.domain.record import Side
 from medmost.features.federal.documents.dictionaries.loader import DictionaryCache
 from medmost.features.federal.documents.drafts import DraftBuilder
 from medmost.features.federal.documents.edition_choice import (
@@ -16,17 +15,10 @@ from medmost.sync.pairs.context import Context
 from medmost.translation import gettext as _
 
 
-def document_kinds(context: Context) -> list[str]:
-    """Return the data types that are sent to Gosuslugi as documents."""
-    return [
-        name for name, mapping in context.mappings.items() if Side.GOSUSLUGI in mapping.kind.sole_writer_sides
-    ]
-
-
 def portal_catalog(tx: Transaction, context: Context) -> EditionCatalog:
     """Return the editions' status in the loaded dictionaries. It is empty if no documents are sent."""
     oids = (KINDS_OF_DOCUMENTS, SHOWN_ON_PORTAL)
-    return EditionCatalog.of(DictionaryCache().get_many(tx, oids) if document_kinds(context) else {})
+    return EditionCatalog.of(DictionaryCache().get_many(tx, oids) if context.document_kinds else {})
 
 
 def visibility_warnings(tx: Transaction, drafts: DraftBuilder, kinds: Iterable[str]) -> list[LocalizedText]:

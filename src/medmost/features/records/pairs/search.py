@@ -80,7 +80,7 @@ def _find_by_document_number(tx: Transaction, app: App, number: str) -> list[int
 def _find_by_remd_number(tx: Transaction, app: App, number: str) -> list[int]:
     """Search only the records that need attention, because the number is encrypted and has no index."""
     context = app.context
-    kinds = [name for name in context.mappings if context.declared_kind(name).channel == "remd"]
+    kinds = context.document_kinds
     if not (kinds and number[:1].isdigit()):
         return []
     ids = pairs.ids_in_states(tx, kinds, MANUAL_REVIEW_STATES, _MAX_COMPARED)

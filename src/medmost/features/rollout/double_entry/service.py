@@ -14,7 +14,6 @@ from medmost.domain.values import parse
 from medmost.domain.values.moscow_time import MOSCOW
 from medmost.features.common.service import coded_value_labels, field_title, resolve_kinds
 from medmost.features.federal.documents.cda.preview import read_preview
-from medmost.features.federal.documents.visibility import document_kinds
 from medmost.features.records.assignments import store as assignments
 from medmost.features.records.assignments.service import check_not_assigned_to_other
 from medmost.features.rollout.double_entry import review
@@ -75,7 +74,7 @@ async def show_entry(app: App, request: ShowEntry) -> Entry:
         entry = review.entry_details(tx, app.context, comparison, values=request.values)
         entry.codes = coded_value_labels(app, kind)
         entry.titles = {name: field_title(app, kind, name) for name in entry.would_write or ()} | entry.titles
-        if entry.would_write and kind in document_kinds(app.context):
+        if entry.would_write and kind in app.context.document_kinds:
             draft = app.drafts.previews(tx, [comparison.pair]).get(comparison.pair)
             entry.document = read_preview(draft.body).sections if draft and draft.body else []
         return entry

@@ -7,7 +7,7 @@ from medmost.app import App
 from medmost.domain.errors import Fatal
 from medmost.domain.rollout.stages import Stage, trial_of
 from medmost.features.common.service import field_titles, resolve_kinds
-from medmost.features.federal.documents.visibility import document_kinds, visibility_warnings
+from medmost.features.federal.documents.visibility import visibility_warnings
 from medmost.features.rollout.stages import cancellation, gate, pause_store, transitions
 from medmost.features.rollout.stages.effects import describe_change
 from medmost.features.rollout.stages.pause_store import pause_details
@@ -151,7 +151,7 @@ async def show_gates(app: App, request: ShowGates) -> list[Gate]:
     )
     for kind_gate in gates:
         kind_gate.titles = field_titles(app, kind_gate.kind)
-        if kind_gate.kind in document_kinds(app.context):
+        if kind_gate.kind in app.context.document_kinds:
             read = partial(visibility_warnings, drafts=app.drafts, kinds=[kind_gate.kind])
             kind_gate.warnings += await app.database.read(read)
     return gates

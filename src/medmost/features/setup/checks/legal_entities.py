@@ -9,7 +9,6 @@ from medmost.app import App
 from medmost.domain.errors import MedmostError
 from medmost.features.federal.documents.cda.template_data import parent_oid
 from medmost.features.federal.documents.drafts import load_organization
-from medmost.features.federal.documents.visibility import document_kinds
 from medmost.features.setup.checks.findings import general_finding
 from medmost.features.setup.checks.schemas import CheckFinding
 from medmost.store.records.indexes import clinics
@@ -25,7 +24,7 @@ _MAX_CLINICS: Final = 100_000
 
 async def check_legal_entities(app: App) -> list[CheckFinding]:
     """Name the clinics whose ОГРН is not the certificate's. It is not confirmed that РЭМД rejects them."""
-    if not document_kinds(app.context):
+    if not app.context.document_kinds:
         return []
     try:
         certificate = signer_from_settings(app.config.systems.gosuslugi).certificate()

@@ -10,7 +10,6 @@ from medmost.auth import store as accounts
 from medmost.domain.errors import MedmostError
 from medmost.domain.states import DocumentState, PairState
 from medmost.features.federal.documents.service import MAX_DOCTORS, check_latest
-from medmost.features.federal.documents.visibility import document_kinds
 from medmost.features.setup.checks.findings import general_finding
 from medmost.features.setup.checks.schemas import CheckFinding
 from medmost.operations.rights import Right
@@ -30,7 +29,7 @@ MAX_REASONS: Final = 3
 
 async def check_sending(app: App) -> list[CheckFinding]:
     settings = app.config.systems.gosuslugi.remd
-    if settings.documents != "medmost" or not (kinds := document_kinds(app.context)):
+    if settings.documents != "medmost" or not (kinds := app.context.document_kinds):
         return []
     findings = [await _check_sample(app, kind) for kind in kinds]
     if not settings.doctor_command:
@@ -103,7 +102,7 @@ def _check_doctors(tx: Transaction, app: App) -> CheckFinding:
 def _future_signers(tx: Transaction, app: App) -> set[bytes]:
     """Return the doctors of the latest records that are due but have no file yet, as before going live."""
     cipher = app.context.cipher
-    latest = [id_ for kind in document_kinds(app.context) for id_ in pairs.latest_ids(tx, kind, SAMPLE_SIZE)]
+    latest = [id_ for kind in app.context.document_kinds for id_ in pairs.latest_ids(tx, kind, SAMPLE_SIZE)]
     due = [
         id_
         for id_, row in app.context.load_pairs(tx, latest).items()

@@ -8,15 +8,11 @@ from datetime import datetime
 
 from medmost.domain.kinds import Kind
 from medmost.domain.pair import Pair
-from medmost.domain.patients.reassignment import detach_record
-from medmost.domain.reasons import BLOCKING, reasons_of
-from medmost.domain.record import BOTH, Fields, Side, SideState
+from medmost.domain.record import BOTH, Fields, Side
 from medmost.domain.results.pair_part import SetContent
-from medmost.domain.states import Presence
 from medmost.domain.summaries import CANCELLED, STATUS, summary_of
 from medmost.domain.values.moscow_time import MOSCOW
 from medmost.store.records.pairs import PairRow
-from medmost.sync.pairs.patients.erased_pairs import is_held_by_other_person
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 
 
@@ -30,13 +26,10 @@ def rebuild_copy(work: UnitOfWork, row: PairRow, kind: Kind) -> None:
         return
     if not work.linked(row.patient_index) or (link := work.link(row.patient_index)) is None:
         return
-    is_deliverable = pair.emias.current is not None and BLOCKING.isdisjoint(reasons_of(pair))
     if not is_erased_set:
         if pair.emias.current is not None:
             _store(work, pair, _shown_booking(pair, kind, pair.emias.current))
             pair.requested = True
-    elif is_deliverable and is_held_by_other_person(work, row.patient_index or b""):
-        _leave_set(work, row)
     elif copy.is_unread and not pair.emias.is_unread:
         _store(work, pair, {kind.patient or "": link.policy_number} | _shown_document(pair))
 
@@ -68,20 +61,3 @@ def _store(work: UnitOfWork, pair: Pair, fields: Fields) -> None:
     copy.summary = None
     for side in BOTH:  # every difference is the clinic's change
         pair.side(side).baseline = dict(copy.current)
-
-
-def _leave_set(work: UnitOfWork, row: PairRow) -> None:
-    """Start a new pair for a record whose card now describes another person. The old document is wrong."""
-    pair = row.pair
-    ref = pair.emias.ref or ""
-    detach_record(pair, Side.EMIAS, copied=True)
-    copy = pair.gosuslugi
-    summary = summary_of(work.context.declared_kind(pair.kind), copy)
-    if copy.presence == Presence.HERE:
-        pair.gosuslugi = SideState(
-            ref=copy.ref, version=copy.version, presence=copy.presence, create_sent=True, summary=summary
-        )
-    row.key_live = False
-    work.index_patient(row, None)
-    work.bind(pair.kind, Side.EMIAS, ref, None)
-    work.request_read(pair.kind, Side.EMIAS, ref)

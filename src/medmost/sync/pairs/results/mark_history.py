@@ -38,7 +38,7 @@ def _end_kept_wording(kind: Kind, pair: Pair) -> None:
         and field.comparable(source.get(field.name)) != field.comparable(copy.get(field.name))
     ]
     kept = [name for name in differing if name in baseline and baseline[name] == source.get(name)]
-    if len(kept) < len(differing) or pair.result.doctor_changed_at:
+    if len(kept) < len(differing) or pair.result.doctor_changed_at or pair.result.card_check:
         for state in (pair.emias, pair.gosuslugi):
             state.baseline = {
                 name: value for name, value in (state.baseline or {}).items() if name not in kept

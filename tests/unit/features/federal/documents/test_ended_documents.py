@@ -23,6 +23,7 @@ from medmost.store.channels import documents
 from medmost.store.records import pairs
 from medmost.sync.inbound.ingest import ingest_mapped
 from medmost.sync.rereads.patient_links import read_pending_records
+from medmost.upgrades import document_people
 from support.documents import clinic as remd
 from support.fakes.fer_hub import BORIS
 from support.fakes.remd import Register
@@ -249,7 +250,7 @@ async def test_another_person_with_the_number_starts_a_new_set(site):
     await site.erase()
     site.env.gosuslugi.remove("policy", *site.env.gosuslugi.refs("policy"))
     (card,) = site.env.emias.refs("policy")
-    site.env.emias.edit("policy", card, snils="112-233-445 95", birthDate="1991-02-03")
+    site.env.emias.edit("policy", card, snils="200-300-401 49", birthDate="1991-02-03")
     await site.link()
     (policy,) = await site.env.database.read(lambda tx: pairs.latest_ids(tx, "policy", 1))
     await run(site.app, ReleasePair(pair=policy))
@@ -258,9 +259,61 @@ async def test_another_person_with_the_number_starts_a_new_set(site):
     await site.wait()
     assert (await site.tasks(), await remd.waiting(site.env)) == (["identity"], [])
     await run(site.app, ReleasePair(pair=await site.pair()))
+    await site.sign()
+    assert (site.versions(), await site.tasks()) == ([[1], [1]], ["not_withdrawn"])
+
+
+async def correct_card(site, **values):
+    """Change the card in both systems, and accept it as an operator and a consent officer would."""
+    site.env.emias.edit("policy", *site.env.emias.refs("policy"), **values)
     await site.wait()
-    (successor,) = await site.env.database.read(lambda tx: pairs.latest_ids(tx, "result", 1))
-    await run(site.app, ReleasePair(pair=successor))
+    (policy,) = await site.env.database.read(lambda tx: pairs.latest_ids(tx, "policy", 1))
+    if "identity" in await site.tasks():
+        await run(site.app, ReleasePair(pair=policy, same_person=True))
+    for link in await run(site.app, ListLinks(state="suspended")):
+        await run(site.app, ConfirmLink(link.id))
+    await site.wait()
+
+
+async def test_document_under_another_snils_is_withdrawn_and_registered_anew(site):
+    await correct_card(site, snils="200-300-401 49")
+    assert (await site.tasks(), await site.served()) == (["not_withdrawn"], [False])
+    await site.sign()
+    assert (site.versions(), await site.served()) == ([[1], [1]], [False, True])
+    assert (await site.letter()).count("REMD number") == 1
+
+
+@pytest.mark.parametrize(
+    ("values", "versions"),
+    [
+        ({"birthDate": "1991-02-03"}, [1, 2]),
+        ({"firstName": "Алла"}, [1, 2]),
+        ({"firstName": "АЛЕНА"}, [1]),
+        ({"lastName": "Замужняя"}, [1]),
+        ({"snils": None}, [1]),
+    ],
+)
+async def test_corrected_card_asks_for_a_version_while_the_old_file_is_served(site, values, versions):
+    await correct_card(site, **values)
+    assert await site.served() == [True]
+    await site.sign()
+    await site.sign()
+    assert (site.versions(), await remd.waiting(site.env)) == ([versions], [])
+
+
+async def test_upgrade_holds_a_document_under_another_snils_before_a_doctor_is_asked(site, monkeypatch):
+    with monkeypatch.context() as patch:
+        patch.setattr("medmost.sync.identity.link_review.request_comparison", lambda *_: [])
+        await correct_card(site, snils="200-300-401 49")
+    assert (await site.tasks(), await site.served()) == ([], [True])
+    await site.env.database.write(lambda tx: document_people.convert(tx, site.env.context, 0))
+    await site.wait()
+    assert (await site.tasks(), await site.served(), await remd.waiting(site.env)) == (
+        ["other_snils"],
+        [False],
+        [],
+    )
+    await run(site.app, ReleasePair(pair=await site.pair(), check_only=True))
     await site.sign()
     assert (site.versions(), await site.tasks()) == ([[1], [1]], ["not_withdrawn"])
 

@@ -18,7 +18,6 @@ from medmost.features.federal.documents.dictionaries.schemas import (
 from medmost.features.federal.documents.drafts import SIGNER_ROLES_OID
 from medmost.features.federal.documents.edition_choice import KINDS_OF_DOCUMENTS, SHOWN_ON_PORTAL
 from medmost.features.federal.documents.signing_queue import retry_missing_data
-from medmost.features.federal.documents.visibility import document_kinds
 from medmost.mapping.restrictions import ASSIGNING_DICTIONARIES
 from medmost.operations.progress import Progress
 from medmost.store.transaction import Transaction
@@ -66,7 +65,7 @@ def _warnings(tx: Transaction, app: App, oid: str, name: str) -> Iterator[Messag
             t"The name of the dictionary {oid} is unknown, so documents show its OID instead. Set `name` in "
             t"index.json, and load the file again"
         )
-    for kind in document_kinds(app.context) if oid == KINDS_OF_DOCUMENTS else ():
+    for kind in app.context.document_kinds if oid == KINDS_OF_DOCUMENTS else ():
         try:
             app.drafts.check_editions(tx, [kind])
         except Fatal as error:

@@ -29,14 +29,11 @@ _SOURCE_EXISTS: Final = (
     "CASE delivery.side WHEN 'emias' THEN pair.g_presence ELSE pair.e_presence END = 'here'"
 )
 _CREATES: Final = f"({_SOURCE_EXISTS} AND NOT ({_TARGET_EXISTS}))"
-_SOURCE_SEEN_AT: Final = "CASE delivery.side WHEN 'emias' THEN pair.g_seen_at ELSE pair.e_seen_at END"
 _CHANGED: Final = (
-    f"CASE WHEN {_DELETES} THEN COALESCE({_SOURCE_SEEN_AT}, 0) > ? AND {_SOURCE_SEEN_AT} <= ? "
-    f"WHEN delivery.triggers LIKE ? AND {_TARGET_EXISTS} THEN FALSE "
-    "ELSE (COALESCE(pair.g_seen_at, 0) > ? AND pair.g_seen_at <= ?) "
-    "OR (COALESCE(pair.e_seen_at, 0) > ? AND pair.e_seen_at <= ?) END"
+    "delivery.changed_at > ? AND delivery.changed_at <= ? "
+    f"AND ({_DELETES} OR NOT (delivery.triggers LIKE ? AND {_TARGET_EXISTS}))"
 )
-"""Matches a delivery whose record changed in a period. For a deletion, only its tombstone counts."""
+"""Matches a delivery whose planned write changed in a period, unless it withdraws an outdated copy."""
 _FILTERS: Final[dict[Which, str]] = {
     "all": "",
     "deletes": f" AND {_DELETES}",
@@ -62,7 +59,7 @@ class Listing(NamedTuple):
     def changed(self) -> tuple[str, list[object]]:
         """Return the condition that a record has changed since, and its parameters."""
         period = (self.as_of, self.now + CLOCK_TOLERANCE_SECONDS)  # later times predate a clock correction
-        return f"({_CHANGED})", [*period, f"%:{DELETES}%", *period, *period]
+        return f"({_CHANGED})", [*period, f"%:{DELETES}%"]
 
 
 class Selection(NamedTuple):

@@ -210,6 +210,8 @@ delivery = Table(
     Column("clinic", String, nullable=False, server_default=""),  # for triggers and citizens' requests
     Column("replaces_copy", INT64, nullable=False, server_default="0"),
     Column("keeps_failing", INT64, nullable=False, server_default="0"),
+    Column("digest", String, nullable=False, server_default=""),  # see sync.pairs.outbox.delivery_labels
+    Column("changed_at", Float, nullable=False, server_default="0"),
     PrimaryKeyConstraint("pair", "side"),
     Index("delivery_first", "first_at"),  # finds the oldest delivery
     # A claim selects a few rows from a backlog of any size, so it must not scan the table.

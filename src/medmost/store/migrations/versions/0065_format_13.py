@@ -8,6 +8,8 @@ down_revision = "0064"
 
 def upgrade() -> None:
     op.execute("CREATE INDEX delivery_awaits_final ON delivery (pair) WHERE reason = 'final'")
+    op.execute("ALTER TABLE delivery ADD COLUMN digest VARCHAR DEFAULT '' NOT NULL")
+    op.execute("ALTER TABLE delivery ADD COLUMN changed_at FLOAT DEFAULT '0' NOT NULL")
     op.execute("UPDATE account SET organization = '' WHERE role IN ('admin', 'doctor')")
     # Planning ends the letters about canceled documents, and opens the calls about moved bookings.
     op.execute(

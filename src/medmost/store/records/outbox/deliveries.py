@@ -55,6 +55,8 @@ class Delivery(msgspec.Struct):
     clinic: str = ""
     replaces_copy: int = 0  # 1 if Gosuslugi displays an earlier copy of this personal record
     keeps_failing: int = 0  # 1 if it is a failed delivery that is still retried (rule: failing-writes-age)
+    digest: str = ""  # a keyed hash of the planned write
+    changed_at: float = 0.0  # when that digest last changed
 
     @property
     def is_failed(self) -> bool:
@@ -64,11 +66,11 @@ class Delivery(msgspec.Struct):
 
 COLUMNS = (
     "pair, side, kind, rank, state, token, attempts, first_at, not_before, lease_until, reason, "
-    "correlation, let_through, triggers, clinic, replaces_copy, keeps_failing"
+    "correlation, let_through, triggers, clinic, replaces_copy, keeps_failing, digest, changed_at"
 )
 _ASSIGNMENTS = ", ".join(f"{name} = excluded.{name}" for name in COLUMNS.split(", ")[2:])
 _SAVE = (
-    f"INSERT INTO delivery ({COLUMNS}) VALUES (?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?) "
+    f"INSERT INTO delivery ({COLUMNS}) VALUES (?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?) "
     f"ON CONFLICT (pair, side) DO UPDATE SET {_ASSIGNMENTS}, "
     # Only a due row stays marked as published. A claim can postpone a row without saving it as in flight.
     "relayed_until = CASE excluded.state WHEN 'due' THEN delivery.relayed_until END"
@@ -157,6 +159,8 @@ def save(tx: Transaction, rows: Iterable[Delivery]) -> None:
                 row.clinic,
                 row.replaces_copy,
                 row.keeps_failing,
+                row.digest,
+                row.changed_at,
             )
             for row in rows
         ],

@@ -5,7 +5,7 @@ counts and holds only the deliveries with its trigger (rule: stops-hold-their-tr
 """
 
 from medmost.domain.kinds import Kind
-from medmost.domain.merge import changed
+from medmost.domain.merge import PlannedWrite, changed
 from medmost.domain.pair import Pair
 from medmost.domain.patients.reassignment import has_other_patients_copy
 from medmost.domain.reasons import FORBIDDING, Reason
@@ -26,11 +26,12 @@ from medmost.sync.pairs.unit_of_work import UnitOfWork
 
 
 def label_deliveries(work: UnitOfWork, row: PairRow, plan: Plan) -> None:
-    """Update the rank, the triggers, the clinic and `replaces_copy` of each delivery of a pair."""
+    """Update the rank, triggers, clinic, digest and `replaces_copy` of each delivery of a pair."""
     pair = row.pair
     for side in BOTH:
         if (delivery := work.delivery(pair.id, side)) is None:
             continue
+        _label_digest(work, delivery, plan.merged.writes.get(side))
         # The copy has become wrong in a new way, for example through a withdrawal of consent.
         if plan.retracts and delivery.rank > URGENT_RANK:
             end_backoff(work, delivery)
@@ -82,10 +83,22 @@ def _label_set_aside(work: UnitOfWork, delivery: Delivery, *, is_set_aside: bool
         work.save_delivery(delivery)
 
 
+def _label_digest(work: UnitOfWork, delivery: Delivery, write: PlannedWrite | None) -> None:
+    """Record when the planned write last changed, so that a release can leave unseen values held."""
+    values = write and (write.op, sorted(write.fields.items()))
+    digest = work.context.cipher.tag("write", repr((delivery.pair, values)))
+    if digest != delivery.digest:
+        delivery.digest = digest
+        delivery.changed_at = work.now
+        work.save_delivery(delivery)
+
+
 def _retained_triggers(delivery: Delivery, side: Side, plan: Plan) -> list[str]:
     """Return the trigger that a release gave to a create, because the pair cannot show that it was unseen."""
     trigger = unseen_change_at(side.other)
-    return [trigger] if trigger in delivery.triggers and not plan.retracts else []
+    write = plan.merged.writes.get(side)
+    is_create = write is not None and write.op == "create" and not plan.retracts
+    return [trigger] if is_create and trigger in delivery.triggers else []
 
 
 def _triggers(pair: Pair, kind: Kind, side: Side, plan: Plan) -> list[str]:

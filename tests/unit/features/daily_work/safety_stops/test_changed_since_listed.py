@@ -117,6 +117,18 @@ async def test_saving_the_same_values_hides_no_change(env: ConsoleEnv, names: tu
     assert published(env) == ["Ежова", "Рыбова"]
 
 
+@pytest.mark.parametrize("change", [ChangeType.CHANGES, None])
+async def test_record_that_is_saved_again_unchanged_is_released(
+    env: ConsoleEnv, change: ChangeType | None
+) -> None:
+    refs = await stop(env, change)
+    await rename(env, "Ежова", *refs)
+    listed = (await env.operate("brakes.show", id=1))[1]
+    await rename(env, "Ежова", *refs)
+    assert (await env.operate("brakes.release", ids=[1], as_of=listed["as_of"]))[1] == {"released": [1]}
+    assert published(env) == ["Ежова", "Ежова"]
+
+
 async def test_listed_create_that_has_changed_stays_held_and_is_counted(env: ConsoleEnv) -> None:
     backend = env.backend
 

@@ -211,3 +211,17 @@ def test_held_delivery_is_checked_again_only_if_its_cause_changes(state, reason,
 def test_only_a_write_to_a_displayed_personal_record_counts_as_an_outdated_copy(pair, side, is_outdated):
     delivery = labeled(pair, plan_of(op=None), side, replaces_copy=int(not is_outdated))
     assert delivery.replaces_copy == is_outdated
+
+
+@pytest.mark.parametrize(
+    ("pair", "plan", "is_held"),
+    [
+        pytest.param(pair_of("result", record()), plan_of(op="create"), True, id="create"),
+        pytest.param(pair_of("result", DELETED, record()), plan_of(op="delete"), False, id="deletion"),
+        pytest.param(pair_of("result", DELETED), plan_of(op=None), False, id="unconfirmed copy"),
+        pytest.param(SHOWN, plan_of(retracted_for=[Reason.RESTRICTED]), False, id="retraction"),
+    ],
+)
+def test_stop_for_an_unseen_create_holds_no_removal_of_that_record(pair, plan, is_held):
+    triggers = labeled(pair, plan, triggers="emias:changes:unseen").triggers
+    assert ("emias:changes" in triggers) == is_held

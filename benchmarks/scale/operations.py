@@ -152,7 +152,7 @@ CALLS: Final = (
     Call("report.file", pair=s.RECORD),
     Call("report.decide", id=response("report.file", "id", pair=s.RECORD), confirmed=False, reply="checked"),
     *(Call(f"runs.{name}", what="audit", id=s.AUDIT) for name in ("show", "report", "sign")),
-    Call("findings.repair", ids=["0" * 20]),
+    *(Call(f"findings.{name}", ids=["0" * 20]) for name in ("review", "repair")),
     Call("runs.values", what="audit", id=s.AUDIT, number=0),
     Call("runs.ask", what="audit", kind="organization"),
     Call("system.try", side="emias", kind="policy"),

@@ -256,3 +256,8 @@ async def check_effect_and_repeat(case: Case, folder: Path) -> None:
             assert not written or case.edit, "the action writes, so it needs `edit`"
 
             await _assert_changes_nothing(env, case, client, form, "the second submission")
+
+
+async def review_page(client: Client, path: str) -> str:
+    """Return the address to which "Review and repair" leads from a page."""
+    return str((await open_page(client, path)).xpath("//a[.='Review and repair']/@href")[0])

@@ -9,7 +9,7 @@ from typing import Any
 
 from medmost.auth.roles import Right
 from medmost.features.daily_work.status.schemas import ShowMark
-from medmost.features.reconciliation.audit.schemas import ListFindings, RepairFindings
+from medmost.features.reconciliation.audit.schemas import ListFindings
 from medmost.features.records.pairs.schemas import NamePairs
 from medmost.features.rollout.stages.schemas import SetPause, ShowStages
 from medmost.i18n.formatting import record_label
@@ -37,18 +37,10 @@ async def findings_context(
     request: WebRequest, ports: ConsolePorts, chosen: ListFindings, back: Mapping[str, Any]
 ) -> dict[str, Any]:
     """Return the variables of `open_findings.html`. `back` names the task, record or run to return to."""
-    user = optional_user(request)
-    chosen.for_repair = user is not None and user.may(Right.BULK)
     rows = await ports.run(chosen)
-    ids = [row.id for row in rows if row.is_repairable]
-    # With the digest of each finding, the others are still repaired if one of them changes.
-    repairs = [RepairFindings(ids), *(RepairFindings([id_]) for id_ in ids)]
-    whole, *parts = await ports.effects(repairs) if ids else [None]
     return {
         "open_findings": rows,
         "finding_names": await record_names(request, ports, [row.pair for row in rows if row.pair]),
-        "repair_effect": whole,
-        "finding_effects": parts,
         "repair_query": filter_query(back),
     }
 

@@ -27,7 +27,7 @@ async def _sign(env: ConsoleEnv) -> None:
 
 
 async def _record_with_finding(env: ConsoleEnv) -> Click:
-    return Click(f"/pairs/{(await audited_finding(env))['pair']}", "^Repair$")
+    return Click(f"/findings/review?id={(await audited_finding(env))['id']}", "^Repair$")
 
 
 async def _find_another_field(env: ConsoleEnv) -> None:

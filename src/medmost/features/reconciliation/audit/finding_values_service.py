@@ -40,7 +40,11 @@ async def show_finding_values(app: App, request: ShowFindingValues) -> list[Fiel
     findings = (report.get("compared") or report).get("findings") or []
     if not 0 <= request.number < len(findings):
         raise Fatal("MM-RUN-NONE", _("the report contains no such finding"))
-    finding = msgspec.convert(findings[request.number], AuditFinding)
+    return await current_values(app, msgspec.convert(findings[request.number], AuditFinding))
+
+
+async def current_values(app: App, finding: AuditFinding) -> list[FieldValues]:
+    """Read the values that may be displayed, and bind the finding's repair to them."""
     values_by_side = await _permitted_values(app, finding)
     if not values_by_side:
         return []

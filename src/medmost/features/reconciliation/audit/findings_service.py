@@ -12,6 +12,7 @@ from msgspec import structs
 from medmost.app import App
 from medmost.domain.errors import MedmostError
 from medmost.features.common.service import append_journal_entry
+from medmost.features.reconciliation.audit.finding_values_service import current_values
 from medmost.features.reconciliation.audit.open_findings import finding_of, recheck, tag_of
 from medmost.features.reconciliation.audit.repair import SIDE_EFFECTS, find_undelivered, repair
 from medmost.features.reconciliation.audit.report import describe_repair
@@ -24,6 +25,7 @@ from medmost.features.reconciliation.audit.schemas import (
     RepairFindings,
     RepairSummary,
 )
+from medmost.features.reconciliation.runs.schemas import FieldValues, ReviewFindings
 from medmost.operations.effects import Damage, Effect, Unconfirmed, as_channels_do
 from medmost.store.records import audit_findings
 from medmost.store.records.audit_findings import StoredFinding
@@ -34,8 +36,6 @@ from medmost.translation import gettext as _
 
 DELIVERY_TIMEOUT_SECONDS: Final = 5.0
 """How long a repair waits for its writes. Later ones are reported as queued."""
-READ_TIMEOUT_SECONDS: Final = 10.0
-"""How long a page waits for the records of the findings that have no tag yet."""
 _NO_REPAIR: Final = ("person enter_", "person correct", LETTER)
 
 
@@ -51,13 +51,6 @@ async def list_findings(app: App, request: ListFindings) -> list[OpenFinding]:
             tx, request.kind or "", request.what or "", request.clinic or "", MAX_OPEN_FINDINGS
         )
 
-    rows = await app.database.read(read)
-    # A digest needs a tag, which a finding lacks if a migration or 0.12.0 has stored it.
-    if request.for_repair and (untagged := [row for row in rows if _lacks_tag(row)]):
-        with request_purpose("interactive"), suppress(MedmostError, TimeoutError):  # the next load retries
-            async with asyncio.timeout(READ_TIMEOUT_SECONDS):
-                await recheck(app, untagged)
-        rows = await app.database.read(read)
     return [
         OpenFinding(
             id=row.id,
@@ -67,9 +60,18 @@ async def list_findings(app: App, request: ListFindings) -> list[OpenFinding]:
             is_repairable=_is_repairable(row),
             since=row.found_at,
         )
-        for row in rows
+        for row in await app.database.read(read)
         if row.kind in app.context.mappings
     ]
+
+
+async def review_findings(app: App, request: ReviewFindings) -> dict[str, list[FieldValues]]:
+    """Plan the repairs again, and bind them to the returned values. Errors from the systems propagate."""
+    read = partial(audit_findings.by_ids, ids=request.ids)
+    with request_purpose("interactive"):  # a user is waiting for the response
+        await recheck(app, await app.database.read(read))
+    rows = [row for row in await app.database.read(read) if row.what not in SIDE_EFFECTS]
+    return {row.id: await current_values(app, finding_of(row)) for row in rows}
 
 
 def _describe(app: App, row: StoredFinding) -> Message:
@@ -79,10 +81,6 @@ def _describe(app: App, row: StoredFinding) -> Message:
 
 def _is_repairable(row: StoredFinding) -> bool:
     return bool(row.plan) and row.what != "orphan" and not row.plan.startswith(_NO_REPAIR)
-
-
-def _lacks_tag(row: StoredFinding) -> bool:
-    return _is_repairable(row) and row.what not in SIDE_EFFECTS and not tag_of(row)
 
 
 def _selected(tx: Transaction, app: App, request: RepairFindings) -> list[StoredFinding]:
@@ -137,7 +135,7 @@ async def repair_findings(app: App, request: RepairFindings) -> RepairSummary:
         if skipped and not rows:  # the refusal offers no confirmation, because it displays no values
             message = _(
                 t"Nothing was repaired. Findings that changed after you saw them: {skipped}. "
-                t"Before you repair them, open the audit's report and select Show the values."
+                t"Reload the page to review their new values."
             )
             raise Unconfirmed("MM-ACTION-STALE", message, Effect())
         request.applied.append(structs.replace(_effect_of(app, rows), skipped=skipped))

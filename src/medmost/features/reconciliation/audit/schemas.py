@@ -411,7 +411,6 @@ class ListFindings(Request[list[OpenFinding]]):
     clinic: str | None = None
     pair: int | None = None
     ids: list[str] | None = None
-    for_repair: bool = False  # a page offers their repair, so its digests must cover their values
 
 
 @operation("findings.repair", Right.BULK)

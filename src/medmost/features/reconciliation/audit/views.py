@@ -28,9 +28,11 @@ from medmost.features.reconciliation.runs.choices import (
     TOTAL_LABELS,
 )
 from medmost.features.reconciliation.runs.schemas import (
+    FieldValues,
     ListRuns,
     MakeReport,
     ReportedRun,
+    ReviewFindings,
     ShowFindingValues,
     ShowRun,
     SignRun,
@@ -155,27 +157,43 @@ async def finding(
     request: WebRequest, ports: Ports, what: FromPath[str], id_: Id, number: Id
 ) -> Response[str]:
     """Fetch the current values of a finding from both systems and show them side by side."""
-    lang = page_language(request)
-    rows = []
-    for row in await ports.run(ShowFindingValues(what, id_, number)):
-        gosuslugi_text, emias_text = (
-            format_value(value, row.codes, lang) for value in (row.gosuslugi, row.emias)
-        )
-        rows.append(
-            (row.title[lang], compared(gosuslugi_text, emias_text), compared(emias_text, gosuslugi_text))
-        )
+    values = {"": await ports.run(ShowFindingValues(what, id_, number))}
     report = _audit_report(await ports.run(ShowRun(what, id_)))
-    chosen = ListFindings(ids=_finding_ids(report["findings"][number : number + 1]))
-    back = {"run": id_} if what == "audit" else {}
-    return render_screen(
-        request,
-        "finding.html",
-        run_type=what,
-        run_id=id_,
-        index=number,
-        rows=rows,
-        **await findings_context(request, ports, chosen, back),
-    )
+    ids = _finding_ids(report["findings"][number : number + 1])
+    context = await _values_context(request, ports, ids, values, {"run": id_} if what == "audit" else {})
+    return render_screen(request, "finding.html", run_type=what, run_id=id_, index=number, **context)
+
+
+@get("/findings/review", include_in_schema=False, opt=VALUES)
+async def review(request: WebRequest, ports: Ports) -> Response[str]:
+    """Show the current values of the findings that a task, a record or a run lists, with their repair."""
+    ids = request.query_params.getall("id", [])[:MAX_OPEN_FINDINGS]
+    back = {name: value for name, value in request.query_params.items() if name not in ("id", "lang")}
+    context = await _values_context(request, ports, ids, await ports.run(ReviewFindings(ids)), back)
+    return render_screen(request, "finding.html", run_id=None, **context)
+
+
+async def _values_context(
+    request: WebRequest,
+    ports: ConsolePorts,
+    ids: list[str],
+    values: Mapping[str, list[FieldValues]],
+    back: Mapping[str, Any],
+) -> dict[str, Any]:
+    """Return the variables of `finding.html`, which is the only page that offers a repair."""
+    lang = page_language(request)
+
+    def side_by_side(row: FieldValues) -> tuple[object, ...]:
+        portal, clinic = (format_value(value, row.codes, lang) for value in (row.gosuslugi, row.emias))
+        return row.title[lang], compared(portal, clinic), compared(clinic, portal)
+
+    context = await findings_context(request, ports, ListFindings(ids=ids), back)
+    repairable = [row.id for row in context["open_findings"] if row.is_repairable]
+    # With the digest of each finding, the others are still repaired if one of them changes.
+    repairs = [RepairFindings(repairable), *(RepairFindings([id_]) for id_ in repairable)]
+    whole, *parts = await ports.effects(repairs)
+    tables = {id_: [side_by_side(row) for row in rows] for id_, rows in values.items()}
+    return context | {"values": tables, "repair_effect": whole, "finding_effects": parts}
 
 
 def _audit_report(run: ReportedRun) -> dict[str, Any]:

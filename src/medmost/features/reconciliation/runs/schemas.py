@@ -103,6 +103,13 @@ class ShowFindingValues(Request[list[FieldValues]]):
     number: int
 
 
+@operation("findings.review", Right.VALUES)
+class ReviewFindings(Request[dict[str, list[FieldValues]]]):
+    """Fetch the current values of open findings from both systems"""
+
+    ids: list[str]
+
+
 class ReportFile(Struct):
     """The name and contents of an exported report."""
 

@@ -13,10 +13,10 @@ from medmost.features.reconciliation.audit.compare import Classifier
 from medmost.features.reconciliation.audit.confirmation import Confirmer
 from medmost.store.controls import stages
 from medmost.store.history import journal
-from support.console.actions import Click, find_form, open_page
+from support.console.actions import Click, Form, find_form, open_page, review_page
 from support.console.findings import WRONG_TITLE, audited_finding, published_result, spoil
 from support.console.front_desk import FrontDesk
-from support.console.server import ConsoleEnv, console_env
+from support.console.server import Client, ConsoleEnv, console_env
 from support.memory.samples import document
 
 pytestmark = pytest.mark.slow
@@ -50,6 +50,11 @@ def is_spoiled(env: ConsoleEnv) -> bool:
     return any(WRONG_TITLE in str(portal.doc("result", ref)) for ref in portal.refs("result"))
 
 
+async def repair_form(client: Client, path: str) -> Form:
+    review = await review_page(client, path)
+    return find_form(await open_page(client, review), Click(review, "^Repair$"), "/findings/repair")
+
+
 async def test_finding_is_shown_until_a_shift_lead_repairs_it(env: ConsoleEnv) -> None:
     pair = (await audited_finding(env))["pair"]
     (task,) = await run(env, "tasks.list")
@@ -70,7 +75,7 @@ async def test_finding_is_shown_until_a_shift_lead_repairs_it(env: ConsoleEnv) -
         assert (await open_page(client, "/runs/audit/1")).xpath(f"//a[@href='/pairs/{pair}']")
         assert (await open_page(client, "/runs/audit/1/findings/0")).xpath(f"//a[@href='/pairs/{pair}']")
         path = f"/tasks/{task['id']}"
-        form = find_form(await open_page(client, path), Click(path, "^Repair$"), "/findings/repair")
+        form = await repair_form(client, path)
         assert (await form.submit(client))[1] == f"{path}?said=repaired"
     assert not is_spoiled(env)
     assert await tasks(env) == []
@@ -81,7 +86,7 @@ async def test_repair_is_refused_if_the_records_now_need_another_one(env: Consol
     pair = (await audited_finding(env))["pair"]
     async with env.browser("senior") as client:
         path = f"/pairs/{pair}"
-        form = find_form(await open_page(client, path), Click(path, "^Repair$"), "/findings/repair")
+        form = await repair_form(client, path)
         spoil(env, *env.backend.gosuslugi.refs("result"), "Заключение")
         page, _ = await form.submit(client)
     await env.backend.synchronize()
@@ -169,7 +174,7 @@ async def test_repair_during_a_pause_is_reported_as_queued(env: ConsoleEnv) -> N
     path = f"/pairs/{(await audited_finding(env))['pair']}"
     await env.backend.database.write(lambda tx: stages.set_paused(tx, "result", True))
     async with env.browser("senior") as client:
-        form = find_form(await open_page(client, path), Click(path, "^Repair$"), "/findings/repair")
+        form = await repair_form(client, path)
         assert "said=repair_queued" in (await form.submit(client))[1]
     (entry,) = await env.backend.database.read(lambda tx: journal.newest(tx, act="audit.repair.end"))
     assert json.loads(entry)["repaired"] == 0

@@ -1,8 +1,10 @@
 """A repair writes only the values that were current when its page was loaded, and its report says so."""
 
+import re
 from collections.abc import AsyncIterator
 from pathlib import Path
 from typing import Any
+from unittest.mock import patch
 
 import msgspec
 import pytest
@@ -11,7 +13,7 @@ from medmost.features.reconciliation.audit import findings_service
 from medmost.features.reconciliation.audit.open_findings import finding_of
 from medmost.store.records import audit_findings
 from medmost.store.transaction import Transaction
-from support.console.actions import Click, Form, find_form, open_page
+from support.console.actions import Click, Form, find_form, open_page, review_page
 from support.console.server import Client, ConsoleEnv, console_env, policy
 from support.memory.silent_edits import edit_without_version
 
@@ -41,8 +43,12 @@ def phones(env: ConsoleEnv) -> list[str]:
     return sorted((emias.doc("policy", ref).get("phone") or "")[-7:] for ref in emias.refs("policy"))
 
 
+async def task_page(env: ConsoleEnv) -> str:
+    return f"/tasks/{(await env.operate('tasks.list'))[1][0]['id']}"
+
+
 async def repair_form(env: ConsoleEnv, client: Client, path: str = "") -> Form:
-    path = path or f"/tasks/{(await env.operate('tasks.list'))[1][0]['id']}"
+    path = path or await review_page(client, await task_page(env))
     return find_form(await open_page(client, path), Click(path, "^Repair"), "/findings/repair")
 
 
@@ -51,9 +57,10 @@ async def test_repair_of_changed_values_is_refused(env: ConsoleEnv) -> None:
         form = await repair_form(env, client, "/runs/audit/1/findings/0")
         for index in range(2):
             set_phone(env, index, "2222222")
-        page, _ = await form.submit(client)
+        await form.submit(client)
+        page, _ = await form.submit(client)  # a second click confirms nothing
     assert "MM-ACTION-STALE" in page.text_content()
-    assert "select Show the values" in page.text_content()
+    assert "review their new values" in page.text_content()
     assert not page.xpath("//button[.='Confirm']"), "the refusal displays no values"
     assert phones(env) == ["", ""]
 
@@ -64,6 +71,18 @@ async def test_values_that_changed_before_the_page_was_loaded_are_written(env: C
     async with env.browser("senior") as client:
         await (await repair_form(env, client, "/runs/audit/1/findings/0")).submit(client)
     assert phones(env) == ["", "2222222"]
+
+
+async def test_task_leads_to_the_current_values_and_one_click_writes_them(env: ConsoleEnv) -> None:
+    set_phone(env, 0, "2222222")
+    async with env.browser("senior") as client:
+        task = await task_page(env)
+        assert not (await open_page(client, task)).xpath("//form[contains(@action, '/findings/repair')]")
+        review = await review_page(client, task)
+        shown = re.sub(r"[\s-]", "", (await open_page(client, review)).text_content())
+        assert ("2222222" in shown, "1111111" in shown) == (True, True)
+        assert "said=repaired" in (await (await repair_form(env, client, review)).submit(client))[1]
+    assert phones(env) == ["1111111", "2222222"]
 
 
 async def test_unchanged_finding_is_repaired_and_the_report_says_so(env: ConsoleEnv) -> None:
@@ -107,6 +126,8 @@ async def test_finding_without_a_tag_is_repaired_at_the_first_click(env: Console
 
     await env.backend.database.write(remove_tags)
     async with env.browser("senior") as client:
+        with patch.object(env.backend.emias, "read", side_effect=AssertionError("a task reads no system")):
+            await open_page(client, await task_page(env))
         form = await repair_form(env, client)
         if changes:
             set_phone(env, 0, "2222222")

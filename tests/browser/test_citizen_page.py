@@ -172,6 +172,20 @@ async def link_policy(env: Environment, position: int) -> tuple[Page, Body]:
     return page, citizen
 
 
+async def test_reload_of_an_older_tab_leaves_the_active_one_signed_in(env: Environment) -> None:
+    older = await env.browser.page(**PHONE)
+    page = await older.context.new_page()
+    for tab in (older, page):
+        await tab.goto(env.systems.console + "/link?lang=ru")
+    await page.get_by_role("link", name="Войти через Госуслуги").click()
+    await sign_in_with_esia(page, (await adults(env.systems))[0])
+    await expect(page.get_by_role("heading", name="Мои полисы")).to_be_visible()
+    await older.reload()
+    await expect(older.get_by_role("link", name="Войти через Госуслуги")).to_be_visible()
+    await page.reload()
+    await expect(page.get_by_role("heading", name="Мои полисы")).to_be_visible()
+
+
 @pytest.mark.parametrize("steps", [1, 2])
 async def test_back_from_another_site_ends_the_session(env: Environment, steps: int) -> None:
     page, _citizen = await link_policy(env, 2 + steps)

@@ -201,6 +201,16 @@ async def test_arrival_from_outside_ends_the_session(site: Site, path: str, sour
     assert await site.states() == []
 
 
+async def test_reload_of_an_older_tab_shows_nothing_personal_and_keeps_the_session(site: Site) -> None:
+    reload = {"Sec-Fetch-Site": "none", "Cache-Control": "max-age=0"}
+    async with site.client.session.get("/link?lang=ru", headers=reload) as response:
+        page = await response.text()
+    assert PERSON["first_name"] not in page
+    assert 'href="?lang=en&amp;start=1"' in page
+    assert PERSON["first_name"] not in await site.open("/link?lang=en&start=1")
+    assert PERSON["first_name"] in await site.open()
+
+
 async def test_way_to_gosuslugi_ends_the_session_and_leads_nowhere_else(site: Site) -> None:
     await site.agree(0)
     assert 'href="/link/gosuslugi"' in await site.open()

@@ -44,6 +44,7 @@ from medmost.features.daily_work.notifications.state import (
     Notification,
     NotifierState,
     QueuedNotification,
+    renumbered,
 )
 from medmost.features.daily_work.notifications.texts import render_test_notification
 from medmost.i18n.names import Lang, Titles
@@ -318,7 +319,7 @@ class Notifier:
     def _brief_new_contacts(self, state: NotifierState) -> NotifierState:
         """Queue the open incidents for the contacts that were added after their announcement."""
         contacts = self.recipients
-        if not state.incidents or state.contacts == contacts.keys():
+        if not (state.incidents or state.digests) or state.contacts == contacts.keys():
             return state
         added = {id_: person for id_, person in contacts.items() if id_ not in state.contacts}
         for notification in self._rules.open_notifications(state, self._clock()):
@@ -428,7 +429,8 @@ class Notifier:
 
     async def _current_state(self) -> NotifierState:
         if self._state is None or not self._owns_state:
-            self._state = self._saved_state = after_restart(await self._load() or NotifierState())
+            stored = after_restart(await self._load() or NotifierState())
+            self._state = self._saved_state = renumbered(stored, [one.name for one in self._contacts.people])
         return self._state
 
     async def _save_if_changed(self) -> None:

@@ -139,9 +139,14 @@ class NotificationRules(msgspec.Struct, frozen=True, kw_only=True):
         return state, notifications
 
     def open_notifications(self, state: NotifierState, now: datetime) -> list[Notification]:
-        """Return the notifications of the incidents that have been announced, and whose end has not."""
+        """Return the notifications of the incidents that have been announced, and are still open."""
         groups = {key: key.partition("|")[0] for key in state.incidents}
-        return [
+        about_patients = [
+            self._digest_notification(digest, now, digest.reported)
+            for digest in state.digests.values()
+            if is_open(digest)
+        ]
+        return about_patients + [
             self._build_notification(_text_key(groups[key], incident.event), groups[key], incident.event, now)
             for key, incident in state.incidents.items()
             if incident.announced
@@ -236,9 +241,12 @@ class NotificationRules(msgspec.Struct, frozen=True, kw_only=True):
         )
         if not due:
             return digest, []
+        notification = self._digest_notification(digest, now, digest.count)
+        return msgspec.structs.replace(digest, count=0, sent=now, reported=digest.count), [notification]
+
+    def _digest_notification(self, digest: Digest, now: datetime, count: int) -> Notification:
         group, text = _DIGEST_EVENTS[digest.event.kind]
-        notification = self._build_notification(text, group, digest.event, now, digest.count)
-        return msgspec.structs.replace(digest, count=0, sent=now), [notification]
+        return self._build_notification(text, group, digest.event, now, count)
 
     def _build_notification(
         self, text: str, group: str, event: Event, at: datetime, count: int = 1, *, over: bool = False

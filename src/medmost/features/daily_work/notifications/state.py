@@ -1,5 +1,6 @@
 """Data types for notifications. `NotifierState` contains all the state that must survive a restart."""
 
+from collections.abc import Iterable, Sequence
 from datetime import datetime
 from typing import Literal
 
@@ -151,6 +152,7 @@ class Digest(msgspec.Struct, frozen=True, kw_only=True):
     count: int = 0
     since: datetime
     sent: datetime | None = None
+    reported: int = 1  # the count in the last notification
     acknowledged: bool = False  # an operator has acknowledged the last notification
 
 
@@ -179,6 +181,33 @@ class NotifierState(msgspec.Struct, frozen=True, kw_only=True):
     """The IDs of the contacts notified of each incident. Only they receive its recovery notification."""
     contacts: frozenset[int] = frozenset()
     """The IDs of the contacts that have been offered the open incidents."""
+    configured: tuple[str, ...] = ()
+    """The names in `contacts.people` when the state was saved. A contact's ID is its position among them."""
+
+
+def renumbered(state: NotifierState, names: Sequence[str]) -> NotifierState:
+    """Return the state with the IDs that the configured contacts have now. Their names identify them."""
+    unclaimed = dict(enumerate(names))
+    moved: dict[int, int | None] = {}
+    for old_id, name in enumerate(state.configured):
+        moved[old_id] = new_id = next((id_ for id_, other in unclaimed.items() if other == name), None)
+        if new_id is not None:
+            del unclaimed[new_id]
+
+    def current(ids: Iterable[int]) -> tuple[int, ...]:
+        return tuple(new_id for id_ in ids if (new_id := moved.get(id_, id_)) is not None)
+
+    # A new name in the place of a removed one may be a correction, so it inherits the queue.
+    outbox = tuple(
+        msgspec.structs.replace(entry, to=(id_, entry.to[1]))
+        for entry in state.outbox
+        for id_ in current(entry.to[:1]) or unclaimed.keys() & entry.to[:1]
+    )
+    notified = {incident: current(ids) for incident, ids in state.notified.items()}
+    contacts = frozenset(current(state.contacts))
+    return msgspec.structs.replace(
+        state, outbox=outbox, notified=notified, contacts=contacts, configured=tuple(names)
+    )
 
 
 def encode(state: NotifierState) -> bytes:

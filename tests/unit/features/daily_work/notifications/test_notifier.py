@@ -524,6 +524,34 @@ async def test_new_contact_with_a_queued_escalation_gets_it_once() -> None:
     assert [url for url, *_ in harness.sent] == ["duty://one", "duty://new"]
 
 
+@pytest.mark.parametrize("event", ["unreachable", "quarantined"])
+async def test_contact_inserted_above_another_is_the_only_one_to_be_briefed(event: str) -> None:
+    harness = NotifierHarness()
+    await harness.emit(event)
+    await harness.advance(20)
+    ((_, title, _),) = harness.sent
+    harness.contacts = ContactSettings(people=(Recipient(name="Новый", urls=("duty://new",)), *DUTY.people))
+    for _ in range(2):
+        harness.restart()
+        await harness.advance(20)
+    assert [sent[:2] for sent in harness.sent] == [("duty://one", title), ("duty://new", title)]
+
+
+@pytest.mark.parametrize("is_renamed", [False, True])
+async def test_queue_follows_its_configured_contact(is_renamed: bool) -> None:
+    harness = NotifierHarness()
+    harness.failing_urls = {"duty://one"}
+    await harness.emit("refused")
+    await harness.advance(20)
+    people = (Recipient(name="Новый", urls=("duty://new",)), *DUTY.people)
+    renamed = (msgspec.structs.replace(DUTY.people[0], name="Другое имя"),)
+    harness.contacts = ContactSettings(people=renamed if is_renamed else people)
+    harness.failing_urls = set()
+    harness.restart()
+    await harness.advance(60)
+    assert [url for url, _, _ in harness.sent] == ["duty://one"]
+
+
 async def test_hanging_addresses_do_not_delay_the_result_of_a_test() -> None:
     class Hanging(NotifierHarness):
         async def send(self, url: str, title: str, body: str) -> bool:

@@ -33,6 +33,7 @@ from medmost.store import erasure
 from medmost.store.history import journal
 from medmost.store.history.journal_chain import ChainPage, ChainRange, ConfirmedHead
 from medmost.store.history.months import Month
+from medmost.store.records.consents import links
 from medmost.store.records.patients import patients
 from medmost.store.transaction import Transaction
 from medmost.translation import Message
@@ -63,6 +64,9 @@ async def list_journal(app: App, request: ListJournal) -> JournalPage:
             tx, **filters, viewed=own, before=before, since=since, by_people=request.by_people, limit=count
         )
         entries = [_without_reason(orjson.loads(line)) for line in lines]
+        for entry in entries:
+            if entry.get("act") == "link.revoke":
+                _add_withdrawal_reason(tx, app, entry)
         if own is None:
             return entries
         return [entry | {"viewed": sorted(own.intersection(entry["viewed"]))} for entry in entries]
@@ -93,6 +97,13 @@ def _without_reason(entry: dict[str, Any]) -> dict[str, Any]:
     if action == "result.review" or (action, entry.get("kind")) == ("mapping.reread", "result"):
         entry.pop("pairs", None)
     return entry
+
+
+def _add_withdrawal_reason(tx: Transaction, app: App, entry: dict[str, Any]) -> None:
+    """Add the reason from the patient's data. A new link can have the ID of an erased one."""
+    link = links.by_id(tx, app.context.cipher, entry.get("link", 0))
+    if link is not None and link.withdrawal_reason and round(link.created_at, 3) <= entry["at"]:
+        entry["reason"] = link.withdrawal_reason
 
 
 def _pairs_of_patient(tx: Transaction, pair: int) -> set[int]:

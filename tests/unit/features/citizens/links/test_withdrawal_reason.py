@@ -30,3 +30,22 @@ async def test_reason_is_shown_to_a_consent_officer_until_the_erasure(tmp_path: 
     files = [file for file in tmp_path.rglob("*") if file.is_file()]
     assert Path(erased["act"]) in files
     assert [file for file in files if REASON.encode() in file.read_bytes()] == []
+
+
+@pytest.mark.parametrize("role", ["security", "auditor"])
+async def test_journal_shows_the_reason_until_the_erasure(tmp_path: Path, role: str) -> None:
+    async def shown() -> int:
+        status, page = await reader.request("GET", "/journal?act=link.revoke")
+        assert status == 200
+        return page.decode().count(REASON)
+
+    async with console_env(tmp_path) as env, env.browser(role) as reader:
+        clinic = Clinic(env.backend, ManualClock())
+        await clinic.register(FIRST, ANNA)
+        for _ in range(2):  # the second link must not lend its reason to the entry of the erased one
+            await clinic.link(FIRST)
+            (link,) = (await env.operate("link.list"))[1]
+            await env.operate("link.revoke", id=link["id"], reason=REASON)
+            assert await shown() == 1
+            await env.operate("person.erase", policy=FIRST)
+            assert await shown() == 0

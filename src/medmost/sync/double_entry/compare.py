@@ -15,7 +15,13 @@ from medmost.store.controls.trials import Trial
 from medmost.store.history.monthly_counts import Figure, Key
 from medmost.store.records import pairs
 from medmost.store.records.pairs import PairRow
-from medmost.sync.double_entry.expected_write import ComparedEntry, close, compare_entry, invalid_field_names
+from medmost.sync.double_entry.expected_write import (
+    ComparedEntry,
+    close,
+    compare_entry,
+    count_entered_booking,
+    invalid_field_names,
+)
 from medmost.sync.pairs.appointments.forwarded_bookings import is_reported_elsewhere
 from medmost.sync.pairs.confirmed_writes import has_counted_bookings
 from medmost.sync.pairs.organizations.first_copies import has_had_copy, is_disconnected
@@ -50,11 +56,8 @@ def record_entry(
         undo_false_match(work, row, observation.side)
     pending = None
     unresolved = comparisons.unresolved_for_pair(work.tx, row.pair.id)
-    awaited = [item for item in unresolved if item.source is Side.GOSUSLUGI]
-    if observation.side is Side.EMIAS and awaited:
-        # A booking that was first entered at a wrong time has been counted then (`deadlines`).
-        is_new = previous_presence == Presence.NEVER and not any(item.answered for item in awaited)
-        _count_entered_request(work, row, before, is_new=is_new)
+    if observation.side is Side.EMIAS and any(item.source is Side.GOSUSLUGI for item in unresolved):
+        _count_entered_cancellation(work, row, before)
     for comparison in unresolved:
         if comparison.verdict != WAITING:
             names = _uncovered_fields(names, comparison, comparison.differing)
@@ -83,8 +86,8 @@ def record_entry(
         )
 
 
-def _count_entered_request(work: UnitOfWork, row: PairRow, before: Fields | None, *, is_new: bool) -> None:
-    """Count a citizen's booking or cancellation for the monthly report when staff enter it in EMIAS."""
+def _count_entered_cancellation(work: UnitOfWork, row: PairRow, before: Fields | None) -> None:
+    """Count a citizen's cancellation for the monthly report when staff enter it in EMIAS."""
     kind = work.context.declared_kind(row.pair.kind)
     if not has_counted_bookings(kind):
         return
@@ -96,9 +99,7 @@ def _count_entered_request(work: UnitOfWork, row: PairRow, before: Fields | None
         state.presence == Presence.HERE and stands(state.current)
         for state in (row.pair.emias, row.pair.gosuslugi)
     )
-    if is_new and at_clinic:
-        work.confirmed_writes.entered[Key(Figure.BOOKINGS)] += 1
-    elif stands(before) and not (at_clinic or at_portal):
+    if stands(before) and not (at_clinic or at_portal):
         work.confirmed_writes.entered[Key(Figure.CANCELLATIONS)] += 1
 
 
@@ -259,6 +260,7 @@ def _compare_again(
                 corrected, verdict=observation.side.value, judged_at=work.now, judged_by=JUDGED_BY_CORRECTION
             )
         comparisons.save(work.tx, corrected, comparison)
+        count_entered_booking(work.tx, work.context, corrected, comparison)
 
 
 def undo_false_match(work: UnitOfWork, row: PairRow, side: Side) -> None:

@@ -1,22 +1,21 @@
 """Close comparisons whose deadline has passed. Missing or differing entries go to a clerk for review."""
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 
 from msgspec.structs import replace
 
+from medmost.domain.pair import Pair
 from medmost.domain.record import Side
 from medmost.domain.rollout import double_entry
 from medmost.domain.rollout.double_entry import MIN_SIMILARITY, RECORD
 from medmost.store.controls import comparisons
 from medmost.store.controls.comparisons import VOID, EntryComparison
-from medmost.store.history import journal, monthly_counts
-from medmost.store.history.monthly_counts import Figure, Key
+from medmost.store.history import journal
 from medmost.store.records.pairs import PairRow
 from medmost.store.records.reads import cursors
 from medmost.store.transaction import Transaction
 from medmost.sync.double_entry.compare import is_exempt
 from medmost.sync.double_entry.expected_write import ComparedEntry, close, compare_entry, compare_values
-from medmost.sync.pairs.confirmed_writes import has_counted_bookings
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.planning import plan_pair
 from medmost.sync.pairs.working_set import WorkingSet
@@ -74,10 +73,6 @@ def _close_overdue(
         ):
             comparison = replace(comparison, answered=True)
             result = matched
-            if comparison.source is Side.GOSUSLUGI and has_counted_bookings(
-                context.declared_kind(comparison.kind)
-            ):
-                monthly_counts.add(tx, context.clock.now(), {Key(Figure.BOOKINGS): 1}, context.writer)
     if result is not None:
         return close(tx, context, comparison, result)
     return comparisons.save(tx, replace(comparison, verdict=VOID, closed_at=context.clock.now()), comparison)
@@ -108,22 +103,9 @@ def _match_mistyped_key(
     others = {
         other.pair: other for other in comparisons.without_counterpart(tx, comparison.kind, comparison.target)
     }
-    rows = context.load_pairs(tx, others)
-    kind = context.kind(comparison.kind)
-    names = double_entry.shared_fields(kind)
-    candidates = []
-    for other in rows.values():
-        other_fields = other.pair.side(comparison.target).current
-        if entered is None or other_fields is None or other.pair.closed:
-            continue
-        distance = double_entry.typo_distance(kind, entered, other_fields)
-        similarity = double_entry.similarity(entered, other_fields, names)
-        if distance is not None and similarity >= MIN_SIMILARITY:
-            candidates.append((distance, -similarity, other.pair.id))
-    candidates.sort()
-    if entered is None or not candidates or (len(candidates) > 1 and candidates[0][:2] == candidates[1][:2]):
-        return None  # no match, or the match is ambiguous
-    second = rows[candidates[0][2]].pair
+    second = likely_second_entry(context, row, comparison, context.load_pairs(tx, others).values())
+    if entered is None or second is None:
+        return None
     counterpart = others[second.id]
     comparisons.save(
         tx,
@@ -133,3 +115,24 @@ def _match_mistyped_key(
     result = compare_values(context, comparison, entered, second.side(comparison.target))
     result.values.partner = second.id
     return result
+
+
+def likely_second_entry(
+    context: Context, row: PairRow, comparison: EntryComparison, others: Iterable[PairRow]
+) -> Pair | None:
+    """Return the single record that is most like an entry, apart from a typo in its key."""
+    entered = row.pair.side(comparison.source).current
+    kind = context.kind(comparison.kind)
+    names = double_entry.shared_fields(kind)
+    candidates = []
+    for other in others:
+        other_fields = other.pair.side(comparison.target).current
+        if entered is None or other_fields is None or other.pair.closed:
+            continue
+        distance = double_entry.typo_distance(kind, entered, other_fields)
+        similarity = double_entry.similarity(entered, other_fields, names)
+        if distance is not None and similarity >= MIN_SIMILARITY:
+            candidates.append(((distance, -similarity), other.pair))
+    best = min((score for score, __ in candidates), default=None)
+    matches = [pair for score, pair in candidates if score == best]
+    return matches[0] if len(matches) == 1 else None

@@ -9,7 +9,7 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from medmost.domain.kinds import SLOT_DESCRIPTION
-from medmost.domain.record import Fields, SideState
+from medmost.domain.record import Fields, Side, SideState
 from medmost.domain.rollout import double_entry
 from medmost.domain.rollout.criteria import ComparisonVerdict
 from medmost.domain.rollout.double_entry import RECORD
@@ -17,8 +17,11 @@ from medmost.domain.states import Hold, Presence
 from medmost.mapping.compiler import KindMapping
 from medmost.store.controls import comparisons
 from medmost.store.controls.comparisons import ComparedValues, EntryComparison
+from medmost.store.history import monthly_counts
+from medmost.store.history.monthly_counts import Figure, Key
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
+from medmost.sync.pairs.confirmed_writes import has_counted_bookings
 from medmost.sync.pairs.context import Context
 
 
@@ -115,5 +118,27 @@ def close(
         closed_at=comparison.closed_at or context.clock.now(),
     )
     comparisons.save(tx, comparison, previous)
+    count_entered_booking(tx, context, comparison, previous)
     comparisons.store_values(tx, context.cipher, comparison, result.values if result.differing else None)
     return comparison
+
+
+def count_entered_booking(
+    tx: Transaction, context: Context, comparison: EntryComparison, previous: EntryComparison | None
+) -> None:
+    """Count a citizen's booking for the monthly report once a comparison shows the staff's entry."""
+    # The change is negative if a similar visit had been mistaken for the entry.
+    change = _shows_entered_booking(comparison) - _shows_entered_booking(previous)
+    if not change or not has_counted_bookings(context.declared_kind(comparison.kind)):
+        return
+    # Staff can cancel a mistyped visit and book it again, which opens a second comparison.
+    others = [other for other in comparisons.of_pairs(tx, [comparison.pair]) if other.id != comparison.id]
+    if not any(map(_shows_entered_booking, others)):
+        monthly_counts.add(tx, context.clock.now(), {Key(Figure.BOOKINGS): change}, context.writer)
+
+
+def _shows_entered_booking(state: EntryComparison | None) -> bool:
+    if state is None or (state.source, state.operation) != (Side.GOSUSLUGI, "create"):
+        return False
+    is_entered = state.verdict == ComparisonVerdict.EQUAL or state.answered or state.mended_at is not None
+    return is_entered and state.verdict != comparisons.WAITING

@@ -20,7 +20,9 @@ from medmost.features.rollout.double_entry.schemas import PendingAction, PortalV
 from medmost.mapping.compiler import KindMapping
 from medmost.mapping.preview import found_at
 from medmost.store.controls import comparisons, stages
+from medmost.store.controls.comparisons import EntryComparison
 from medmost.store.records.pairs import PairRow
+from medmost.sync.double_entry.deadlines import likely_second_entry
 from medmost.sync.pairs.consents.authorization import Access, authorize
 from medmost.sync.pairs.working_set import WorkingSet
 
@@ -43,10 +45,15 @@ def pending_requests(work: WorkingSet, kinds: Sequence[str], clinic: str) -> lis
     if work.context.booking_enabled:
         return []  # during a trial, the existing booking service still writes to EMIAS
     rows = work.context.load_pairs(work.tx, _candidates(work, kinds, clinic))
+    unmatched = [
+        comparison
+        for kind in {row.pair.kind for row in rows.values()}
+        for comparison in comparisons.without_counterpart(work.tx, kind, Side.EMIAS)
+    ]
     requests = [
         request
         for row in rows.values()
-        if (request := _request_of(work, row)) is not None
+        if (request := _request_of(work, row, unmatched)) is not None
         if request.starts_at > work.now and clinic in ("", organization(request.slot))
         if authorize(work, row.patient_index, row.pair) is Access.ALLOWED
     ]
@@ -63,7 +70,9 @@ def _candidates(work: WorkingSet, kinds: Sequence[str], clinic: str) -> Iterator
             yield from (pair for pair, bucket in unsent if not stage.writes(bucket))
 
 
-def _request_of(work: WorkingSet, row: PairRow) -> CitizenRequest | None:
+def _request_of(
+    work: WorkingSet, row: PairRow, unmatched: Sequence[EntryComparison]
+) -> CitizenRequest | None:
     kind = work.context.declared_kind(row.pair.kind)
     situation = assess(row.pair, kind, Flow.OPEN)
     if situation is None:
@@ -74,7 +83,11 @@ def _request_of(work: WorkingSet, row: PairRow) -> CitizenRequest | None:
         action = "cancel"
         slot = row.pair.emias.current
     elif situation.action is Action.SEND and situation.portal.phase is Phase.BOOKED:
-        moved_from = (row.pair.emias.current or {}) if situation.clinic.stands else _mistyped_entry(work, row)
+        moved_from = (
+            (row.pair.emias.current or {})
+            if situation.clinic.stands
+            else _mistyped_entry(work, row, unmatched)
+        )
         action = "book" if moved_from is None else "move"
         slot = row.pair.gosuslugi.current
     else:
@@ -82,12 +95,17 @@ def _request_of(work: WorkingSet, row: PairRow) -> CitizenRequest | None:
     return CitizenRequest(row, action, slot, starts_at(kind, slot) or 0.0, moved_from) if slot else None
 
 
-def _mistyped_entry(work: WorkingSet, row: PairRow) -> Fields | None:
-    """Return the visit that staff have entered for a booking, if a clerk has found its time to be wrong."""
+def _mistyped_entry(work: WorkingSet, row: PairRow, unmatched: Sequence[EntryComparison]) -> Fields | None:
+    """Return the visit that staff have probably entered for a booking, but with a wrong time."""
     for comparison in comparisons.unresolved_for_pair(work.tx, row.pair.id):
-        if comparison.verdict != ComparisonVerdict.EMIAS:
-            continue
-        partner = comparisons.values_of(work.tx, work.context.cipher, comparison).partner
+        partner = None
+        if comparison.verdict in (ComparisonVerdict.EMIAS, ComparisonVerdict.UNDECIDED):
+            partner = comparisons.values_of(work.tx, work.context.cipher, comparison).partner
+        elif comparison.verdict == comparisons.WAITING:  # the deadline has not yet matched the two entries
+            own = [other.pair for other in unmatched if other.patient_index == row.patient_index]
+            entries = work.context.load_pairs(work.tx, own).values()
+            likely = likely_second_entry(work.context, row, comparison, entries)
+            partner = likely.id if likely else None
         for entry in work.context.load_pairs(work.tx, [partner] if partner else []).values():
             visit = entry.pair.emias.current
             is_single = (entry.pair.emias.presence, entry.pair.gosuslugi.presence) == (

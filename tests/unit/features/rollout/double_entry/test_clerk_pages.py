@@ -18,6 +18,9 @@ from medmost.features.rollout.double_entry.store import unsent_appointments
 from medmost.store.controls import stages
 from medmost.store.history import monthly_counts
 from medmost.store.history.monthly_counts import Figure, Key, month_of
+from medmost.store.records import pairs
+from medmost.store.records.consents.links import patient_index
+from medmost.store.transaction import Transaction
 from support.console.front_desk import CLINIC, DAY, OTHER_CLINIC, FrontDesk, front_desk, slot
 from support.memory.visits import ANNA
 
@@ -109,6 +112,53 @@ async def test_booking_that_was_entered_at_a_wrong_time_must_be_moved(
     else:
         await desk.edit(EMIAS, visit, **slot(10))
     assert (await actions(desk), await counted(desk)) == ([], (1, 0))
+
+
+@pytest.mark.parametrize("is_overdue", [False, True])
+async def test_mistyped_booking_is_to_be_moved_before_any_verdict_and_counts_once(
+    desk: FrontDesk, is_overdue: bool
+) -> None:
+    await desk.book(PORTAL)
+    visit = await desk.book(EMIAS, 11)
+    if is_overdue:
+        await desk.expire_grace_period()
+    assert await actions(desk) == ["move"]
+    await desk.edit(EMIAS, visit, **slot(10))
+    await desk.expire_grace_period()
+    assert (await actions(desk), await counted(desk)) == ([], (1, 0))
+
+
+async def test_visit_under_a_mistyped_policy_number_is_not_to_be_moved(desk: FrontDesk) -> None:
+    """That visit is another patient's."""
+    await desk.book(PORTAL)
+    await desk.book(EMIAS, 11)
+    await desk.expire_grace_period()
+    assert await actions(desk) == ["move"]
+    (row,) = await pending(desk)
+    other = patient_index(desk.env.context.cipher, "7756410834123459")
+
+    def move_visit(tx: Transaction) -> None:
+        found = tx.execute("SELECT id FROM pair WHERE kind = 'visit' AND id != ?", (row["pair"],))
+        rows = pairs.by_ids(tx, desk.env.context.cipher, [id_ for (id_,) in found]).values()
+        for entry in rows:
+            entry.patient_index = other
+        pairs.save(tx, desk.env.context.cipher, list(rows))
+
+    await desk.env.database.write(move_visit)
+    assert await actions(desk) == ["book"]
+
+
+async def test_monthly_report_counts_no_policy_as_a_booking_or_a_cancellation(desk: FrontDesk) -> None:
+    await desk.stage("policy", "double-entry")
+    refs = {}
+    for side in (PORTAL, EMIAS):
+        refs[side] = desk.enter(side, "policy", policy_number="7756410834123459", snils=None)
+        await desk.read()
+    assert len(await desk.comparisons("equal")) == 1
+    for side, ref in refs.items():
+        desk.env.systems[side].remove("policy", ref)
+        await desk.read()
+    assert await counted(desk) == (0, 0)
 
 
 async def test_cancellation_precedes_a_booking_of_the_same_time(desk: FrontDesk) -> None:

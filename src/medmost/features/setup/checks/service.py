@@ -5,6 +5,7 @@ from collections.abc import Iterator
 from functools import partial
 
 from medmost.app import App
+from medmost.auth.store import list_accounts
 from medmost.config import Config
 from medmost.config.file_changes import changed_files
 from medmost.config.system_files import systems_of
@@ -78,6 +79,7 @@ async def _check_systems(app: App, progress: Progress) -> CheckedSystems:
     report.findings += await check_sending(app)
     report.findings += check_client_certificates(app.config)
     report.findings += await check_sign_in(app)
+    report.findings += await app.database.read(_locked_accounts)
     report.findings += await app.database.read(_stalled_routes)
     report.findings += await app.database.read(partial(_lost_webhooks, now=app.context.clock.now()))
     report.findings += await check_broker(app.config)
@@ -112,6 +114,13 @@ async def _check_systems(app: App, progress: Progress) -> CheckedSystems:
             general_finding("MM-CHECK-RESTART", message.format(files=", ".join(changed)), "warning", todo)
         )
     return CheckedSystems(report.healthy, merge_warnings(report.findings))
+
+
+def _locked_accounts(tx: Transaction) -> list[CheckFinding]:
+    names = ", ".join(user.name for user in list_accounts(tx) if user.is_locked and user.disabled_at is None)
+    message = _(t"accounts that are locked, because only a clerk can be limited to a clinic: {names}")
+    todo = _("run medmost user role NAME ROLE --organization all, or make the user a clerk")
+    return [general_finding("MM-USER-CLINIC", message, "warning", todo)] if names else []
 
 
 def _stalled_routes(tx: Transaction) -> list[CheckFinding]:

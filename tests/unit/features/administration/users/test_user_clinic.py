@@ -111,8 +111,10 @@ async def test_limited_account_of_another_role_is_locked_until_an_administrator_
         credentials = {"name": "operator", "password": PASSWORD}
         status, problem = await admin.request("POST", "/api/v1/session", credentials)
         assert (status, problem["code"]) == (403, "MM-USER-CLINIC")
+        assert "limited to a clinic: operator" in str(await env.operate("check"))
         page = await open_page(admin, "/users")
         assert page.xpath("//tr[.//*[contains(@class, 'pill')][.='locked']]/@data-user") == ["operator"]
         await find_form(page, click, "/users").submit(admin)
         user = await auth.authenticate(await auth.sign_in("operator", PASSWORD))
         assert (user.role, user.organization) == expected
+        assert "MM-USER-CLINIC" not in str(await env.operate("check"))

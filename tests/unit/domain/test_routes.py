@@ -78,7 +78,8 @@ def test_route_is_failing_from_its_first_failure_unless_a_record_may_be_the_caus
     )
     doubtful = RESULTS.failed(100, "MM-SYS-DOWN", 1, may_be_bad_record=True)
     assert not doubtful.is_failing
-    assert failing(1, 1).failed(100, "MM-SYS-DOWN", 1, may_be_bad_record=True).is_failing
+    assert not failing(1, 1, 1).failed(100, "MM-SYS-DOWN", 1, may_be_bad_record=True).is_failing
+    assert failing(1, 1).failed(100, "MM-SYS-DOWN", 2, may_be_bad_record=True).is_failing
 
 
 def test_paused_route_and_awaited_verdict_are_not_failing():

@@ -140,13 +140,10 @@ def due(tx: Transaction, now: float, limit: int) -> list[StoredFinding]:
     return [StoredFinding(*row) for row in tx.execute(query, (now, limit))]
 
 
-def count_opened(tx: Transaction) -> int:
-    return int(tx.execute(f"SELECT COUNT(*) FROM {OPENED}").fetchone()[0])
-
-
-def count_in_sync_pairs(tx: Transaction) -> dict[str, int]:
-    """Return the number of pairs of each kind that have an opened finding although their state is `level`."""
+def count_opened(tx: Transaction) -> dict[str, tuple[int, int]]:
+    """Return the number of each kind's opened findings, and of their pairs whose state is still `level`."""
     query = (
-        f"SELECT kind, COUNT(DISTINCT pair) FROM {OPENED} AND substr(basis, 1, 6) = 'level ' GROUP BY kind"
+        "SELECT kind, COUNT(*), COUNT(DISTINCT CASE WHEN substr(basis, 1, 6) = 'level ' THEN pair END) "
+        f"FROM {OPENED} GROUP BY kind"
     )
-    return dict(tx.execute(query).fetchall())
+    return {kind: (findings, pairs) for kind, findings, pairs in tx.execute(query)}

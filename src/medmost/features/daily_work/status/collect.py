@@ -74,10 +74,17 @@ OMITTED_FIELDS = ("environment", "overloaded", "remote_time", "trouble", "client
 
 
 def kinds_status(
-    tx: Transaction, kinds: Mapping[str, Kind], now: float, next_poll: Mapping[str, float], *, with_refs: bool
+    tx: Transaction,
+    kinds: Mapping[str, Kind],
+    now: float,
+    next_poll: Mapping[str, float],
+    findings: Mapping[str, int],
+    *,
+    with_refs: bool,
 ) -> dict[str, KindStatus]:
     """Return each kind's stage, counts by state and freshness, and optionally its held records.
 
+    `findings` counts the pairs that are in sync apart from an audit's finding.
     `not_connected` is expensive, so it is counted only together with the held records.
     """
     stages = kind_stages.stages(tx)
@@ -90,7 +97,6 @@ def kinds_status(
         clinic_connections.load(tx) if has_withheld and with_refs else clinic_connections.Connections()
     )
     connecting = connection_scans.connecting_kinds(tx) if has_withheld else set()
-    findings = audit_findings.count_in_sync_pairs(tx)
     for kind, definition in kinds.items():
         by_state = counts.get(kind, {})
         unsent = count_unsent(tx, definition, by_state)
@@ -284,8 +290,10 @@ def stored_status(
 ) -> dict[str, Any]:
     """Return the stored `Status` fields, and the `paused`, `rate_limited` and `denied` systems."""
     paused, rate_limited = settings.paused_and_rate_limited(tx, now)
+    findings = audit_findings.count_opened(tx)
+    in_sync = {kind: pairs for kind, (__, pairs) in findings.items()}
     return {
-        "kinds": kinds_status(tx, kinds, now, next_poll, with_refs=with_refs),
+        "kinds": kinds_status(tx, kinds, now, next_poll, in_sync, with_refs=with_refs),
         "tasks": task_counts,
         "brakes": safety_stops_status(tx),
         "stale_lists": stale_lists_status(tx, kinds, now),
@@ -303,8 +311,8 @@ def stored_status(
         "deliveries": Deliveries(**deliveries.pending(tx)),
         "decided_conflicts": conflicts.decided_count(tx),
         "unsigned": documents.count_unsigned(tx) if with_refs else 0,  # pages have it in the menu
-        "not_final": deliveries.count_not_final(tx) if with_refs else 0,  # both decide only the exit code
-        "open_findings": audit_findings.count_opened(tx) if with_refs else 0,
+        "not_final": deliveries.count_not_final(tx) if with_refs else 0,  # it decides only the exit code
+        "open_findings": sum(count for count, __ in findings.values()),
         "upgrade_steps": upgrade_steps.count_unfinished(tx) if with_refs else 0,  # no page shows it
         "linked_citizens": link_counts.linked_citizens(tx),
         "paused": paused,

@@ -19,3 +19,12 @@ async def test_open_finding_asks_for_action_even_without_a_pair(tmp_path, opened
         await env.database.write(lambda tx: audit_findings.save(tx, [finding]))
         status = await current_status(env.engine)
     assert (status.open_findings, ShowStatus().exit_code(status)) == (code, code)
+
+
+async def test_record_that_is_behind_without_a_delivery_asks_for_action(tmp_path):
+    async with memory_env(tmp_path) as env:
+        await env.synchronize()
+        status = await current_status(env.engine)
+    assert ShowStatus().exit_code(status) == 0
+    status.kinds["result"].behind = 1
+    assert ShowStatus().exit_code(status) == 1

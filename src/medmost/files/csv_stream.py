@@ -41,7 +41,8 @@ def decoded(body: bytes) -> str:
 
 
 def _check_is_text(sample: str) -> None:
-    if len(_CONTROL.findall(sample)) > max(1, _CONTROLS_OF_TEXT * len(sample)):
+    is_pdf = sample.startswith("%PDF-")  # an uncompressed one has no control characters
+    if is_pdf or len(_CONTROL.findall(sample)) > max(1, _CONTROLS_OF_TEXT * len(sample)):
         raise no_table()
 
 

@@ -12,7 +12,7 @@ from medmost.domain.limits import MB
 from medmost.features.citizens.links.consent_file import read_consents
 from medmost.features.citizens.links.consent_wording import is_consent
 from medmost.features.citizens.links.create import LinkRequest, validate_link_request
-from medmost.files.spreadsheets import decoded
+from medmost.files.spreadsheets import TableError, decoded
 
 TEXTS = "да|д|НЕТ|мг|1.0, г|СОЭ|рСКФ|мЕд/л|№17|«Ромашка»|“норма”|І степени|Євген|µг|Общий анализ".split("|")
 REFUSALS = (
@@ -95,6 +95,11 @@ assert load_crosswalks(None) and load_posts() and read_codes("post.csv", ["code"
 assert "chardet" not in sys.modules
 """
     subprocess.run([sys.executable, "-c", code], check=True)
+
+
+def test_pdf_without_binary_content_is_rejected() -> None:
+    with pytest.raises(TableError):
+        decoded(b"%PDF-1.4\n1 0 obj\n<< /Type /Catalog >>\nendobj\n%%EOF\n")
 
 
 def test_typo_does_not_reject_a_file() -> None:

@@ -218,7 +218,7 @@ delivery = Table(
     Index("delivery_claim", "state", "side", "kind", "rank", "pair"),
     Index("delivery_wait", "state", "not_before", **where("state IN ('waiting', 'awaiting_answer')")),
     Index("delivery_relayed", "side", "relayed_until", **where("relayed_until is not null")),
-    Index("delivery_let_through", "side", "state", "kind", "rank", "pair", **where("let_through != ''")),
+    Index("delivery_let_through", "side", "kind", "rank", "pair", **where("let_through != ''")),
     Index("delivery_replaces_copy", "kind", "pair", **where("replaces_copy = 1")),
     Index("delivery_awaits_paper", "pair", **where("reason = 'paper'")),
     Index("delivery_awaits_final", "pair", **where("reason = 'final'")),

@@ -10,6 +10,10 @@ def upgrade() -> None:
     op.execute("CREATE INDEX delivery_awaits_final ON delivery (pair) WHERE reason = 'final'")
     op.execute("ALTER TABLE delivery ADD COLUMN digest VARCHAR DEFAULT '' NOT NULL")
     op.execute("ALTER TABLE delivery ADD COLUMN changed_at FLOAT DEFAULT '0' NOT NULL")
+    op.execute("DROP INDEX delivery_let_through")
+    op.execute(
+        "CREATE INDEX delivery_let_through ON delivery (side, kind, rank, pair) WHERE let_through != ''"
+    )
     op.execute("UPDATE account SET organization = '' WHERE role IN ('admin', 'doctor')")
     # Planning ends the letters about canceled documents, and opens the calls about moved bookings.
     op.execute(

@@ -280,11 +280,13 @@ def claim(
     operator has allowed it to bypass all of them, and it may then be in any lane of the kind.
     """
     values: Sequence[object] = (lane.first_rank, lane.last_rank)
-    selection = "AND owed.rank BETWEEN ? AND ? "
+    selection = "owed.state = 'due' AND owed.rank BETWEEN ? AND ? "
     if stops:
         values = [f"% {stop} %" for stop in stops]
-        selection = "AND owed.let_through != '' " + "AND owed.let_through || ' ' LIKE ? " * len(stops)
-    condition = f"owed.state = 'due' AND owed.side = ? AND owed.kind = ? {selection}"
+        # The concatenation prevents the use of the claim index, which contains all that the stops hold.
+        selection = "owed.state || '' = 'due' AND owed.let_through != '' "
+        selection += "AND owed.let_through || ' ' LIKE ? " * len(stops)
+    condition = f"owed.side = ? AND owed.kind = ? AND {selection}"
     return claim_where(
         tx, f"{condition}ORDER BY owed.rank, owed.pair LIMIT ?", (side, lane.kind, *values, limit), until
     )

@@ -95,6 +95,10 @@ class WaitReason(DescribedEnum):
         "review",
         _("the record must be read again after the upgrade"),
     )
+    LAST_READ = (
+        "last_read",
+        _("the signed document waits until the clinic's system returns its record once more"),
+    )
     BOUND = (
         "bound",
         _("the created record already belongs to another pair"),
@@ -142,6 +146,7 @@ DOCUMENT_WAIT_REASONS: Final = (
     WaitReason.DEFAULTS,
     WaitReason.REGISTRY,
     WaitReason.ORGANIZATION,
+    WaitReason.LAST_READ,
 )
 """The wait reasons of documents, which have no time limit.
 

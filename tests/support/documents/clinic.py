@@ -21,6 +21,7 @@ from medmost.features.federal.documents.remd.registration import Registration
 from medmost.store.channels import documents
 from medmost.store.channels.documents import StoredDocument
 from medmost.store.records.outbox import deliveries
+from medmost.sync.inbound.last_reads import LastReads
 from medmost.systems.channels import ChannelRouter
 from medmost.systems.contract import HandsOverDocuments
 from medmost.systems.signing.signer import make_signer
@@ -105,6 +106,7 @@ def send_documents(
         env.database,
         drafts,
         signer,
+        LastReads(env.context, env.database, env.engine.pollers[Side.EMIAS].system),
         doctor_command=command,
         registration=registration,
         emias=emias,

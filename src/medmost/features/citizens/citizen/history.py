@@ -82,6 +82,7 @@ _BY_WAIT_REASON: Final[dict[str, str]] = {
     WaitReason.DRAFT: "waiting",
     WaitReason.HELD_FIELD: "paused",
     WaitReason.UNREACHABLE: "delayed",
+    WaitReason.LAST_READ: "delayed",
     WaitReason.RATE_LIMIT: "delayed",
 }
 

@@ -17,6 +17,7 @@ from msgspec.structs import replace
 
 from medmost.domain.errors import Fatal, Refused, Stale, Transient
 from medmost.domain.record import Doc, Observation, Side
+from medmost.domain.results.canceled_results import is_canceled_result
 from medmost.domain.routes import RouteName
 from medmost.domain.states import DocumentState, Presence
 from medmost.domain.wait_reasons import TEMPLATE_ERROR, WaitReason
@@ -35,6 +36,7 @@ from medmost.store.channels.documents import StoredDocument
 from medmost.store.database import Database
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
+from medmost.sync.inbound.last_reads import LastReads
 from medmost.sync.pairs.context import Context
 from medmost.systems.channels import RegistryDifference
 from medmost.systems.contract import Accepted, Cursor, HandsOverDocuments, Page, Unready, Write
@@ -59,6 +61,7 @@ class RemdChannel:
         database: Database,
         drafts: DraftBuilder,
         signer: Signer,
+        last_reads: LastReads,
         *,
         doctor_command: Sequence[str] = (),
         registration: Registration | None = None,
@@ -70,6 +73,7 @@ class RemdChannel:
         self._database = database
         self._drafts = drafts
         self._signer = signer
+        self._last_reads = last_reads
         self._doctor_command = doctor_command
         self._registration = registration
         self._emias = emias
@@ -266,6 +270,8 @@ class RemdChannel:
         if response is None:
             if unconfirmed and (wait := await self._wait_for_organization(document)):
                 return wait
+            if wait := await self._wait_for_last_read(document, write):
+                return wait
             response = await registration.submit_document(document, None if outdated else write)
         record_response = partial(
             outcomes.store_response, context=self._context, document=document, response=response
@@ -283,6 +289,14 @@ class RemdChannel:
         if response.error is not None:
             raise response.error
         return as_observation(stored.document or document)
+
+    async def _wait_for_last_read(self, document: StoredDocument, write: Write) -> Unready | None:
+        """Read the record again. A canceling version does not wait for that, because it removes values."""
+        fields = signing_queue.fields_to_send(self._context, write.kind, write.doc)
+        if is_canceled_result(write.kind, fields):
+            return None
+        seconds = await self._last_reads.seconds_to_wait(document.pair)
+        return None if seconds is None else Unready(WaitReason.LAST_READ, seconds)
 
     async def _sign_with_command(self, document: StoredDocument) -> StoredDocument | Unready:
         """Request the doctor's signature from `doctor_command`, or return the reason to wait for it."""

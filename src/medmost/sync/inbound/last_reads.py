@@ -1,0 +1,97 @@
+"""Read a record and its patient's card once more before a document is registered (rule: last-read).
+
+РЭМД cannot take a document back, and the stored record can be as old as the polling interval.
+"""
+
+import asyncio
+from collections.abc import Awaitable, Collection
+from functools import partial
+from typing import Final
+
+from medmost.domain.errors import MedmostError
+from medmost.domain.record import POLICY, Observation
+from medmost.domain.states import Presence
+from medmost.store.database import Database
+from medmost.store.transaction import Transaction
+from medmost.sync.inbound.ingest import ingest_read
+from medmost.sync.pairs.context import Context
+from medmost.sync.pairs.document_cards import current_card
+from medmost.systems.contract import ComposesRecords, System
+
+GATHER_SECONDS: Final = 0.01
+"""How long a read waits for the other documents of a batch of signatures."""
+RETRY_SECONDS: Final = 30.0
+
+type _Ref = tuple[str, str]
+"""The data type and the ID of a record."""
+type _Sources = dict[_Ref, object]
+"""A document's record and card, each with the stored state that a change would replace."""
+
+
+class LastReads:
+    """A reader that shares its requests among the documents that are about to be registered."""
+
+    def __init__(self, context: Context, database: Database, emias: System) -> None:
+        self._context = context
+        self._database = database
+        self._emias = emias
+        self._wanted: set[_Ref] = set()
+        self._batch: asyncio.Task[set[_Ref]] | None = None
+
+    async def seconds_to_wait(self, pair: int) -> float | None:
+        """Read and ingest a pair's record. Return None if its document may be registered now.
+
+        After a change, the delivery is planned again at once. The signature stays if the file does.
+        """
+        load = partial(self._sources, pair=pair)
+        before, _ = await self._database.read(load)
+        self._wanted |= before.keys()
+        if self._batch is None:
+            self._batch = asyncio.create_task(self._read_wanted())
+        returned = await asyncio.shield(self._batch)
+        after, is_doubted = await self._database.read(load)
+        if after != before:
+            return 0.0
+        # The clinic's system is down, does not find the record, or has returned an older version of it.
+        return RETRY_SECONDS if is_doubted or not returned.issuperset(before) else None
+
+    def _sources(self, tx: Transaction, pair: int) -> tuple[_Sources, bool]:
+        """Return the sources of a pair's document, and whether its record is in doubt."""
+        row = self._context.load_pairs(tx, [pair]).get(pair)
+        if row is None or row.pair.emias.presence != Presence.HERE:
+            return {}, False
+        card = current_card(tx, self._context, row.patient_index)
+        sources: _Sources = {
+            (item.kind, item.emias.ref or ""): (item.emias.version, item.emias.current, item.hold)
+            for item in (row.pair, *([card.pair] if card else []))
+        }
+        return sources, row.pair.reads.suspicion is not None
+
+    async def _read_wanted(self) -> set[_Ref]:
+        """Read and ingest the wanted records, and return those that the system has returned."""
+        await asyncio.sleep(GATHER_SECONDS)
+        wanted, self._wanted, self._batch = self._wanted, set(), None
+        requested_at = self._context.clock.now()
+        records: list[Observation] = []
+        for kind in sorted({kind for kind, _ in wanted}, key=lambda kind: kind != POLICY):
+            records += await self._read(kind, {ref for other, ref in wanted if other == kind})
+        if records:
+            await ingest_read(self._context, self._database, records, requested_at)
+        return {(record.kind, record.ref) for record in records}
+
+    async def _read(self, kind: str, refs: Collection[str]) -> list[Observation]:
+        """Return the records that can be read. One that fails must not hold the others."""
+        found: list[Observation] = []
+        if isinstance(self._emias, ComposesRecords) and len(refs) > 1:
+            found += await _or_nothing(self._emias.read_many(kind, sorted(refs))) or ()
+        missing = sorted(set(refs).difference(record.ref for record in found))
+        single = await asyncio.gather(*(_or_nothing(self._emias.read(kind, ref)) for ref in missing))
+        # A system can return another record under an ID (rule: patient-stays).
+        return found + [one for one, ref in zip(single, missing, strict=True) if one and one.ref == ref]
+
+
+async def _or_nothing[T](read: Awaitable[T]) -> T | None:
+    try:
+        return await read
+    except MedmostError:
+        return None

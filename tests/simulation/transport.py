@@ -5,6 +5,7 @@ sent still arrives if its sender is killed.
 """
 
 import asyncio
+import random
 from email.utils import formatdate
 from typing import TYPE_CHECKING, Any
 from urllib.parse import parse_qsl
@@ -175,7 +176,6 @@ class SimTransport:
 
     def _error_response(self, request: HttpRequest, fault: str | None) -> Reply | None:
         """Return an error response for a fault that prevents the system from handling the request."""
-        rng = self.simulation.rng
         if fault == "token revoked":
             self.system.tokens.clear()
             return None
@@ -185,47 +185,19 @@ class SimTransport:
             )
             body = {"error": {"code": code}} if self.system.side == "emias" else {"code": code, "message": ""}
             return status, JSON, orjson.dumps(body)
-        if fault in ("429", "429 with seconds", "429 with a date"):
-            now = EPOCH + self.loop.now
-            retry_after = {
-                "429": None,
-                "429 with seconds": rng.choice(("0", "1", "7", "45", "-1", "soon")),
-                "429 with a date": formatdate(now + rng.choice((-60, 5, 30)), usegmt=True),
-            }[fault]
-            date = {"Date": formatdate(now, usegmt=True)}
-            return 429, JSON | date | ({"Retry-After": retry_after} if retry_after is not None else {}), b"{}"
-        if fault in ("500", "503", "writes unavailable", "one kind down"):
-            status = 500 if fault == "500" else 503
-            return status, JSON, b'{"error":{"code":"SIM_INTERNAL"},"code":"internal","message":"x"}'
-        if fault == "redirect to a login":
-            return 302, {"Location": "https://login.example/", "Content-Type": "text/html"}, b""
-        if fault == "an error with 200" and request.method == "GET":
-            return 200, JSON, b'{"error":{"code":"SIM_INTERNAL"},"code":"internal","message":"x"}'
-        if fault == "HTML with 200" and request.method == "GET":
-            return 200, {"Content-Type": "text/html"}, b"<html>maintenance</html>"
-        return None
+        return rejection(request, fault, self.simulation.rng, EPOCH + self.loop.now)
 
     def _corrupt(self, reply: Reply, fault: str | None, request: HttpRequest) -> Reply:
         """Return the real response, corrupted as the fault requires."""
         status, headers, body = reply
         _, collection, ref = classify_request(request)
-        if fault == "500 after the write":
-            return 500, JSON, b"{}"
-        if fault == "HTML with 200":
-            return 200, {"Content-Type": "text/html"}, b"<html>maintenance</html>"
-        if fault == "an error with 200":
-            return 200, JSON, b'{"error":{"code":"SIM_INTERNAL"},"code":"internal","message":"x"}'
-        if fault == "truncated":
-            return status, headers, body[: len(body) * 2 // 3]
-        if fault == "wrong type":
-            return status, {**headers, "Content-Type": "text/plain"}, body
         if fault == "wrong patient's record" and status in (200, 201):
             return status, headers, self.simulation.with_wrong_patient(self.system, collection, ref, body)
         if fault == "short page" and status == 200 and b'"content"' in body:
             page = orjson.loads(body)
             page["content"] = page["content"][: len(page["content"]) // 2]
             return status, headers, orjson.dumps(page)
-        return reply
+        return corrupted(reply, fault)
 
 
 ACCEPTED = 202
@@ -245,6 +217,44 @@ REJECTING_FAULTS = {
     "an error with 200",
     "HTML with 200",
 }
+
+
+def rejection(request: HttpRequest, fault: str | None, rng: random.Random, now: float) -> Reply | None:
+    """Return the error response of a fault that any system can have, or None for another fault."""
+    if fault in ("429", "429 with seconds", "429 with a date"):
+        retry_after = {
+            "429": None,
+            "429 with seconds": rng.choice(("0", "1", "7", "45", "-1", "soon")),
+            "429 with a date": formatdate(now + rng.choice((-60, 5, 30)), usegmt=True),
+        }[fault]
+        date = {"Date": formatdate(now, usegmt=True)}
+        return 429, JSON | date | ({"Retry-After": retry_after} if retry_after is not None else {}), b"{}"
+    if fault in ("500", "503", "writes unavailable", "one kind down"):
+        status = 500 if fault == "500" else 503
+        return status, JSON, b'{"error":{"code":"SIM_INTERNAL"},"code":"internal","message":"x"}'
+    if fault == "redirect to a login":
+        return 302, {"Location": "https://login.example/", "Content-Type": "text/html"}, b""
+    if fault == "an error with 200" and request.method == "GET":
+        return 200, JSON, b'{"error":{"code":"SIM_INTERNAL"},"code":"internal","message":"x"}'
+    if fault == "HTML with 200" and request.method == "GET":
+        return 200, {"Content-Type": "text/html"}, b"<html>maintenance</html>"
+    return None
+
+
+def corrupted(reply: Reply, fault: str | None) -> Reply:
+    """Return a response after a fault that does not depend on the system's format."""
+    status, headers, body = reply
+    if fault == "500 after the write":
+        return 500, JSON, b"{}"
+    if fault == "HTML with 200":
+        return 200, {"Content-Type": "text/html"}, b"<html>maintenance</html>"
+    if fault == "an error with 200":
+        return 200, JSON, b'{"error":{"code":"SIM_INTERNAL"},"code":"internal","message":"x"}'
+    if fault == "truncated":
+        return status, headers, body[: len(body) * 2 // 3]
+    if fault == "wrong type":
+        return status, {**headers, "Content-Type": "text/plain"}, body
+    return reply
 
 
 def pair_id_in(body: bytes) -> int | None:

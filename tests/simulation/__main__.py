@@ -10,7 +10,11 @@
 --stepped     the same as without this flag
 --kills       kill medmost at every step, commit and request
 --progress F  with --kills, store progress in file F and resume from it
---documents N simulate N days of signed documents with registry failures and crashes
+--federal N   play N histories on the federal route (REMD and FER); with --story, only the first
+--history H   replay a federal history, such as "fhir: consent A, issue r1 A, cancel r1"
+--shrink      with either, reduce a failing history to the events that it needs
+--without E   with --federal, omit these events (separated by commas)
+--mistyped    with --federal, give one card a wrong SNILS, which is later corrected
 --planted     inject each known bug and report how quickly it is detected
 --only TEXT   with --planted, filter bugs by name; with --kills, replay flow:fault:seed:point
 """
@@ -31,6 +35,8 @@ from pathlib import Path
 
 from simulation.database import memory_directory
 from simulation.faults import REQUIRED_COVERAGE
+from simulation.federal import command as federal
+from simulation.federal.histories import History, generate
 from simulation.runner import (
     Plan,
     RunResult,
@@ -62,7 +68,11 @@ def main() -> int:
     parser.add_argument("--stepped", action="store_true")
     parser.add_argument("--kills", action="store_true")
     parser.add_argument("--progress", type=Path, default=Path("kills.jsonl"))
-    parser.add_argument("--documents", type=int, default=0)
+    parser.add_argument("--federal", type=int, default=0)
+    parser.add_argument("--history", type=_history)
+    parser.add_argument("--shrink", action="store_true")
+    parser.add_argument("--without", default="")
+    parser.add_argument("--mistyped", action="store_true")
     parser.add_argument("--planted", action="store_true")
     parser.add_argument("--only", default="")
     args = parser.parse_args()
@@ -70,10 +80,8 @@ def main() -> int:
         os.environ["PYTHONHASHSEED"] = "0"
         os.execv(sys.executable, [sys.executable, "-m", "simulation", *sys.argv[1:]])  # noqa: S606  # restarts this program
     first_seed = int(time.time()) if args.seed is None else args.seed
-    if args.documents:
-        from support.documents.scenarios import main as documents
-
-        return documents(first_seed, args.documents, report)
+    if args.federal or args.history:
+        return _run_federal(args, first_seed)
     plan_of = silent_plan if args.silent else random_plan if args.short else campaign_plan
     if args.story:
         return _replay(plan_of(first_seed))
@@ -89,6 +97,23 @@ def main() -> int:
     if args.planted:
         return _run_planted(first_seed, args.only)
     return _run_campaign(plan_of, first_seed, math.inf if args.runs else args.seconds, args.runs or math.inf)
+
+
+def _history(text: str) -> History:
+    try:
+        return History.parse(text)
+    except ValueError as error:
+        raise argparse.ArgumentTypeError(str(error)) from error
+
+
+def _run_federal(args: argparse.Namespace, first_seed: int) -> int:
+    histories = {
+        seed: generate(seed, without=args.without.split(","), mistypes_snils=args.mistyped)
+        for seed in range(first_seed, first_seed + args.federal)
+    }
+    if args.history or args.story:
+        return federal.replay(args.history or histories[first_seed], report, shrinks=args.shrink)
+    return federal.run_campaign(histories, report, shrinks=args.shrink)
 
 
 def _run_plan(plan: Plan) -> RunResult:

@@ -150,6 +150,8 @@ def test_oracle_does_not_import_medmost() -> None:
         "system_apis",
         "documents",
         "faults",
+        "federal/facts",
+        "federal/oracle",
     ):
         text = (Path(__file__).parent / f"{name}.py").read_text()
         assert "medmost." not in "\n".join(

@@ -8,19 +8,23 @@ from pathlib import Path
 import pytest
 
 from simulation.database import memory_directory
+from simulation.federal.planted import FAULTS as FEDERAL_FAULTS
+from simulation.federal.planted import FederalFault
 from simulation.planted import FAULTS, PlantedFault
 from simulation.runner import Plan, run_plan
 
 import_module("simulation.planted_exchange")  # these modules register their faults
 import_module("simulation.planted_rereads")
-ALL_FAULTS = tuple(FAULTS)
+ALL_FAULTS = (*FAULTS, *FEDERAL_FAULTS)
 
 
-def detect(fault: PlantedFault, first_seed: int, max_seeds: int) -> str | None:
+def detect(fault: PlantedFault | FederalFault, first_seed: int, max_seeds: int) -> str | None:
     """Return the first violation of the fault's invariant, with its seed, or None if there is none.
 
     A violation counts only if the unmodified engine passes the same plan.
     """
+    if isinstance(fault, FederalFault):
+        return fault.detect(first_seed, max_seeds)
 
     def expected(problems: list[str]) -> list[str]:
         return [problem for problem in problems if problem.startswith(f"{fault.invariant}: ")]

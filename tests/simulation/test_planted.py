@@ -2,6 +2,7 @@
 
 import pytest
 
+from simulation.federal.planted import FederalFault
 from simulation.planted import PlantedFault
 from simulation.planted_runner import ALL_FAULTS, detect
 
@@ -9,5 +10,5 @@ from simulation.planted_runner import ALL_FAULTS, detect
 @pytest.mark.full
 @pytest.mark.release
 @pytest.mark.parametrize("fault", ALL_FAULTS, ids=[fault.name for fault in ALL_FAULTS])
-def test_planted_fault_violates_its_invariant(fault: PlantedFault) -> None:
+def test_planted_fault_violates_its_invariant(fault: PlantedFault | FederalFault) -> None:
     assert detect(fault, first_seed=0, max_seeds=16)

@@ -177,6 +177,8 @@ async def erase(world: World, citizen: Citizen) -> None:
         with world.service.spared():
             await world.service.ask("person.erase", policy=citizen.policy)
         citizen.consents_since, citizen.is_erased = None, True
+        for document in world.registry.documents:
+            document.is_erased |= document.snils == citizen.snils
 
 
 @event("citizen", 1)
@@ -322,7 +324,7 @@ async def patient_called(world: World) -> None:
     with world.service.spared():
         for task in await open_tasks(world):
             if task.cause == CALL:
-                await world.service.ask("pairs.release", pair=task.pair)
+                await world.service.ask("tasks.accept", pairs=[task.pair], reason="the patient knows")
                 for booking in (world.bookings[name] for name in task.about):
                     booking.announced_at = world.visit_of(booking).at
                     booking.moved_since_call = False

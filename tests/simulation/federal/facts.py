@@ -122,6 +122,7 @@ class Document:
     record: str
     text: str | None  # None in a canceling version
     is_confirmed: bool = False  # medmost has received the result of its registration
+    is_erased: bool = False  # an erasure has destroyed its file in medmost
     is_withdrawn: bool = False
 
     @property

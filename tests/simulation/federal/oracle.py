@@ -70,6 +70,8 @@ class Observation:
         reader = self.reader_of(document)
         if reader is None or reader.consents_since is None or record.retracted_at is None:
             return False
+        if document.is_erased:  # nothing is left to make a canceling version from, so a letter is enough
+            return False
         is_ordinary = record.category == LABORATORY and not (record.was_restricted or record.reassignments)
         return is_ordinary and reader.consents_since < record.retracted_at
 

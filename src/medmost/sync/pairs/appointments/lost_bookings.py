@@ -21,7 +21,15 @@ def note_if_lost(work: WorkingSet, pair: Pair, record: MappedObservation) -> Non
     origin = work.context.cipher.parse_origin_id(record.observation.origin)
     if kind.channel != "fer" or not kind.is_appointment or origin is None or origin[0] in work.rows:
         return
-    start = starts_at(kind, record.reading.fields) if record.reading else None
+    fields = record.reading.fields if record.reading else None
+    # An erasure has deleted the pair of a visit whose cancellation Gosuslugi already shows.
+    if (
+        kind.key_released(fields)
+        and record.patient_index
+        and work.context.cipher.was_erased(record.patient_index)
+    ):
+        return
+    start = starts_at(kind, fields) if fields else None
     if start is not None and start > work.now:
         extend(pair, (start // DAY_SECONDS + 1) * DAY_SECONDS)
 

@@ -227,10 +227,17 @@ class Registration:
 
     async def _search_by_patient(self, item: _Unconfirmed, now: float) -> None:
         item.back_off(now)
-        if (document := await self._load(item.id)) is not None:
-            with suppress(Stale):  # the document may no longer be disclosed to РЭМД
-                if (response := await self.find_document(document)) is not None:
-                    await self._store_found(item, response)
+        if (document := await self._load(item.id)) is None:
+            return
+        try:
+            response = await self.find_document(document)
+        except Stale:
+            # The patient has withdrawn consent. A search of the clinic's documents does not name them.
+            if self.remd.settings.search_by == "organization":
+                await self._search_by_organization([item], now)
+            return
+        if response is not None:
+            await self._store_found(item, response)
 
     async def _search_by_organization(self, group: list[_Unconfirmed], now: float) -> bool:
         """Search for the documents of one organization and edition. Return False if РЭМД rejects that."""
@@ -251,13 +258,16 @@ class Registration:
             item.back_off(now)
         for item in group:
             if item.uid in numbers and (document := await self._load(item.id)) is not None:
-                with suppress(Stale, Refused):
-                    card = await self._database.read(partial(self._build_card, document=document))
-                    response = await self.remd.result_of_found(
-                        card, numbers[item.uid], self._context.clock.now()
-                    )
-                    await self._store_found(item, response)
+                with suppress(Refused):
+                    await self._store_found(item, await self._result_of(document, numbers[item.uid]))
         return True
+
+    async def _result_of(self, document: StoredDocument, number: str) -> RemdResponse:
+        try:
+            card = await self._database.read(partial(self._build_card, document=document))
+        except Stale:  # it may not be disclosed any longer, but Gosuslugi shows it
+            return RemdResponse("registered", number)
+        return await self.remd.result_of_found(card, number, self._context.clock.now())
 
     async def _store_found(self, item: _Unconfirmed, response: RemdResponse) -> None:
         record = partial(self._record_result, about=(item.uid, ""), response=response)

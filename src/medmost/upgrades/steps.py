@@ -11,6 +11,7 @@ from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.indexes import clinics
 from medmost.upgrades import (
     acknowledgments,
+    document_people,
     held_pairs,
     indexes,
     leftover_values,
@@ -72,6 +73,7 @@ STEPS: Final = (
     Step("upgrade.offered_slots", offered_slots.close),
     Step("upgrade.other_zones", offered_slots.hold_other_zones),
     Step("upgrade.booked_schedules", offered_slots.index_bookings),
+    Step("upgrade.document_people", document_people.convert),
 )
 """The steps that delay the start run first, and then the others, each group in this order."""
 

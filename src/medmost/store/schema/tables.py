@@ -210,13 +210,15 @@ delivery = Table(
     Column("clinic", String, nullable=False, server_default=""),  # for triggers and citizens' requests
     Column("replaces_copy", INT64, nullable=False, server_default="0"),
     Column("keeps_failing", INT64, nullable=False, server_default="0"),
+    Column("digest", String, nullable=False, server_default=""),  # see sync.pairs.outbox.delivery_labels
+    Column("changed_at", Float, nullable=False, server_default="0"),
     PrimaryKeyConstraint("pair", "side"),
     Index("delivery_first", "first_at"),  # finds the oldest delivery
     # A claim selects a few rows from a backlog of any size, so it must not scan the table.
     Index("delivery_claim", "state", "side", "kind", "rank", "pair"),
     Index("delivery_wait", "state", "not_before", **where("state IN ('waiting', 'awaiting_answer')")),
     Index("delivery_relayed", "side", "relayed_until", **where("relayed_until is not null")),
-    Index("delivery_let_through", "side", "state", "kind", "rank", "pair", **where("let_through != ''")),
+    Index("delivery_let_through", "side", "kind", "rank", "pair", **where("let_through != ''")),
     Index("delivery_replaces_copy", "kind", "pair", **where("replaces_copy = 1")),
     Index("delivery_awaits_paper", "pair", **where("reason = 'paper'")),
     Index("delivery_awaits_account", "pair", **where("reason = 'account'")),

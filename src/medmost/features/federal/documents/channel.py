@@ -17,12 +17,13 @@ from msgspec.structs import replace
 
 from medmost.domain.errors import Fatal, Refused, Stale, Transient
 from medmost.domain.record import Doc, Observation, Side
+from medmost.domain.results.canceled_results import is_canceled_result
 from medmost.domain.routes import RouteName
-from medmost.domain.states import DocumentState
+from medmost.domain.states import DocumentState, Presence
 from medmost.domain.wait_reasons import TEMPLATE_ERROR, WaitReason
 from medmost.features.federal.documents import signing_queue, template_errors
 from medmost.features.federal.documents.cda.parse import organization_and_patient
-from medmost.features.federal.documents.drafts import DraftBuilder
+from medmost.features.federal.documents.drafts import DraftBuilder, cannot_cancel_error
 from medmost.features.federal.documents.imported import WrongPatient, check_file, import_signed_file
 from medmost.features.federal.documents.remd import blocked_organizations, outcomes
 from medmost.features.federal.documents.remd.outcomes import RegisteredRecords, as_observation
@@ -35,6 +36,7 @@ from medmost.store.channels.documents import StoredDocument
 from medmost.store.database import Database
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
+from medmost.sync.inbound.last_reads import LastReads
 from medmost.sync.pairs.context import Context
 from medmost.systems.channels import RegistryDifference
 from medmost.systems.contract import Accepted, Cursor, HandsOverDocuments, Page, Unready, Write
@@ -59,6 +61,7 @@ class RemdChannel:
         database: Database,
         drafts: DraftBuilder,
         signer: Signer,
+        last_reads: LastReads,
         *,
         doctor_command: Sequence[str] = (),
         registration: Registration | None = None,
@@ -70,6 +73,7 @@ class RemdChannel:
         self._database = database
         self._drafts = drafts
         self._signer = signer
+        self._last_reads = last_reads
         self._doctor_command = doctor_command
         self._registration = registration
         self._emias = emias
@@ -166,6 +170,8 @@ class RemdChannel:
             return row, signing_queue.latest_unconfirmed(versions)
 
         row, document = await self._database.read(load)
+        if document is None and row.pair.emias.presence == Presence.GONE:  # EMIAS has nothing to sign
+            raise cannot_cancel_error()
         if document is None:
             signed = await emias.signed_file(write.kind, row.pair.emias.ref or "")
             if signed is not None:
@@ -264,6 +270,8 @@ class RemdChannel:
         if response is None:
             if unconfirmed and (wait := await self._wait_for_organization(document)):
                 return wait
+            if wait := await self._wait_for_last_read(document, write):
+                return wait
             response = await registration.submit_document(document, None if outdated else write)
         record_response = partial(
             outcomes.store_response, context=self._context, document=document, response=response
@@ -281,6 +289,14 @@ class RemdChannel:
         if response.error is not None:
             raise response.error
         return as_observation(stored.document or document)
+
+    async def _wait_for_last_read(self, document: StoredDocument, write: Write) -> Unready | None:
+        """Read the record again. A canceling version does not wait for that, because it removes values."""
+        fields = signing_queue.fields_to_send(self._context, write.kind, write.doc)
+        if is_canceled_result(write.kind, fields):
+            return None
+        seconds = await self._last_reads.seconds_to_wait(document.pair)
+        return None if seconds is None else Unready(WaitReason.LAST_READ, seconds)
 
     async def _sign_with_command(self, document: StoredDocument) -> StoredDocument | Unready:
         """Request the doctor's signature from `doctor_command`, or return the reason to wait for it."""
@@ -333,11 +349,3 @@ def _wait_for_registry(seconds: float, *, outdated: bool) -> Accepted | Unready:
     """
     seconds = min(seconds, MAX_WAIT_SECONDS)
     return Unready(WaitReason.REGISTRY, seconds) if outdated else Accepted(seconds)
-
-
-def cannot_cancel_error() -> Refused:
-    """Return the error for a document that stays registered although its record is canceled or deleted."""
-    message = _(
-        "the document is registered, but its record was canceled or deleted; contact the REMD operator"
-    )
-    return Refused("MM-DOC-CANCEL", message, said="MM-DOC-CANCEL", reason=message.ru)

@@ -2,7 +2,7 @@
 
 import hashlib
 import re
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from datetime import date, datetime
 from enum import Enum, auto
 from pathlib import Path
@@ -13,8 +13,10 @@ import msgspec
 from medmost import __version__
 from medmost.domain.errors import Fatal, Refused
 from medmost.domain.kinds import Kind
-from medmost.domain.reasons import FORMER_DOCTOR_CODE, RESTRICTING, reasons_of
+from medmost.domain.reasons import CANNOT_CANCEL_CODE, FORMER_DOCTOR_CODE, RESTRICTING, reasons_of
 from medmost.domain.record import Doc, Fields, Side
+from medmost.domain.states import Presence
+from medmost.domain.summaries import CANCELLED, STATUS
 from medmost.domain.values.moscow_time import MOSCOW
 from medmost.features.federal.documents.cda.coder import ClinicCodes, UncodedValue
 from medmost.features.federal.documents.cda.editions import Edition, builtin_editions, edition_of
@@ -50,9 +52,10 @@ from medmost.mapping.local_codes import report_codes, row_codes
 from medmost.store.channels import documents
 from medmost.store.records import pairs
 from medmost.store.records.pairs import PairRow
-from medmost.store.records.patients import patients
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context
+from medmost.sync.pairs.document_cards import current_card
+from medmost.sync.pairs.registered_documents import header_of
 from medmost.systems.fhir.normalize.patient import type_by_number
 from medmost.translation import Message, join
 from medmost.translation import gettext as _
@@ -100,6 +103,7 @@ class Draft(msgspec.Struct, frozen=True):
     ready: bool  # the record is final, so its document can be signed
     cancels: bool  # this version cancels a registered document
     clinic: str = ""  # the OID of the record's clinic or branch
+    header: Fields | None = None  # see `DocumentContents.header`
     uncoded: tuple[UncodedValue, ...] = ()
     used: TemplateInput = TemplateInput()
     has_unconfirmed_defaults: bool = False
@@ -286,13 +290,9 @@ class DraftBuilder:
         Raises:
             Refused MM-DOC-NONE: No edition applies to the record, or its contents are not stored.
         """
-        context = self._context
         kind = row.pair.kind
-        doc = row.pair.emias.doc
-        if doc is None:
-            raise _no_document_error(_("the patient is not linked, or the record was deleted"))
-        reading = context.stored_form(row.pair, Side.EMIAS, context.mappings[kind].read(Side.EMIAS, doc))
-        record = with_doctor_names(_empty_record(kind) | reading.fields | (sent_fields or {}))
+        doc, source = self._source_of(tx, row)
+        record = with_doctor_names(_empty_record(kind) | source | (sent_fields or {}))
         created = self._time(created_at)
         registered = documents.registered_edition(tx, row.pair.id) if version > 1 else None
         edition = self.editions.get(signed_edition or "")
@@ -322,9 +322,7 @@ class DraftBuilder:
         )
         dictionaries = self._dictionaries(tx, codes_used(edition))
         clinic = str(record.get("organization_oid") or "")
-        clinic_codes = ClinicCodes(
-            self.own_codes.of_clinic(clinic), _foreign_codes(doc, record, reading.fields)
-        )
+        clinic_codes = ClinicCodes(self.own_codes.of_clinic(clinic), _foreign_codes(doc, record, source))
         inputs = self._digest_of_inputs(edition, data, dictionaries, clinic_codes, wording)
         if stored is not None and stored.source and stored.inputs == _digest_with_file(inputs, stored.file):
             used = TemplateInput(data, stored.source.fields, stored.source.codes)
@@ -353,11 +351,26 @@ class DraftBuilder:
             ready=edition.is_ready(record),
             cancels=edition.cancels(record),
             clinic=clinic,
+            header=header_of(self._context.declared_kind(kind), record),
             uncoded=rendered.uncoded,
             used=rendered.used,
             has_unconfirmed_defaults=has_unconfirmed_defaults,
             inputs=b"" if has_unconfirmed_defaults else _digest_with_file(inputs, rendered.body),
         )
+
+    def _source_of(self, tx: Transaction, row: PairRow) -> tuple[Doc, Fields]:
+        """Return the clinic's record and its values. Of a deleted one, only its document's header is left."""
+        context = self._context
+        pair = row.pair
+        if (doc := pair.emias.doc) is not None:
+            reading = context.mappings[pair.kind].read(Side.EMIAS, doc)
+            return doc, context.stored_form(pair, Side.EMIAS, reading).fields
+        if pair.emias.presence != Presence.GONE or pair.gosuslugi.current is None:
+            raise _no_document_error(_("the patient is not linked, or the record was deleted"))
+        registered = documents.latest_registered(tx, context.cipher, [pair.id]).get(pair.id)
+        if registered is None or registered.contents.header is None:
+            raise cannot_cancel_error()
+        return {}, pair.gosuslugi.current | registered.contents.header | {STATUS: CANCELLED}
 
     def _missing_for_edition(self, kind: str, record: Fields) -> tuple[DataProblem, ...]:
         """Return the first empty field of those that select a record's edition."""
@@ -441,15 +454,9 @@ class DraftBuilder:
 
     def holder(self, tx: Transaction, row: PairRow) -> PolicyHolder:
         """Return the patient's current policy. The record itself may refer to a previous policy."""
-        context = self._context
-        patient = row.patient_index
-        if patient is None:
+        if (card := current_card(tx, self._context, row.patient_index)) is None:
             return PolicyHolder("", {})
-        for index in _policy_numbers(tx, patient):
-            for policy in context.load_pairs(tx, pairs.ids_of_patient(tx, index, ["policy"])).values():
-                if not policy.pair.closed and policy.pair.emias.current is not None:
-                    return PolicyHolder(str(policy.pair.id), _with_policy_type(policy.pair.emias.current))
-        return PolicyHolder("", {})
+        return PolicyHolder(str(card.pair.id), _with_policy_type(card.pair.emias.current or {}))
 
     def _load_organization(self, tx: Transaction, record: Fields) -> Fields | None:
         """Return the parent organization, or else the subdivision, which has the same identifiers."""
@@ -479,12 +486,6 @@ def _with_policy_type(policy: Fields) -> Fields:
         return policy
     code = type_by_number(str(policy.get("policy_number") or ""))
     return policy | {"policy_type": {"2": "temporary", "3": "single"}.get(code)}
-
-
-def _policy_numbers(tx: Transaction, patient: bytes) -> Iterator[bytes]:
-    """Yield a patient's number, and look up the other numbers only if they are needed."""
-    yield patient
-    yield from sorted(patients.group(tx, patient) - {patient})
 
 
 def _digest(*values: object) -> bytes:
@@ -556,3 +557,11 @@ def missing_data_error(lacks: Sequence[DataProblem]) -> Refused:
     code = FORMER_DOCTOR_CODE if _FORMER_DOCTOR in lacks else "MM-DOC-FIELD"
     problems = join("; ", lacks)
     return Refused(code, _(t"cannot create the document. {problems}"), said=code, reason=problems.ru)
+
+
+def cannot_cancel_error() -> Refused:
+    """Return the error for a document that stays registered although its record is canceled or deleted."""
+    message = _(
+        "the document is registered, but its record was canceled or deleted; contact the REMD operator"
+    )
+    return Refused(CANNOT_CANCEL_CODE, message, said=CANNOT_CANCEL_CODE, reason=message.ru)

@@ -17,7 +17,20 @@ CREATE INDEX upcoming_appointment_absent ON upcoming_appointment (pair) WHERE ab
 
 def upgrade() -> None:
     op.execute("CREATE INDEX delivery_awaits_final ON delivery (pair) WHERE reason = 'final'")
+    op.execute("ALTER TABLE delivery ADD COLUMN digest VARCHAR DEFAULT '' NOT NULL")
+    op.execute("ALTER TABLE delivery ADD COLUMN changed_at FLOAT DEFAULT '0' NOT NULL")
+    op.execute("DROP INDEX delivery_let_through")
+    op.execute(
+        "CREATE INDEX delivery_let_through ON delivery (side, kind, rank, pair) WHERE let_through != ''"
+    )
     op.execute("UPDATE account SET organization = '' WHERE role IN ('admin', 'doctor')")
+    # Planning ends the letters about canceled documents, and opens the calls about moved bookings.
+    op.execute(
+        "INSERT INTO pair_recheck (pair, side, due_at) SELECT pair, '', 0 FROM ("
+        "SELECT pair FROM pair_cause WHERE cause = 'not_withdrawn' UNION "
+        "SELECT pair FROM booking WHERE act = 'book' AND at > (SELECT MAX(at) FROM booking) - 366 * 86400"
+        ") AS due WHERE pair IN (SELECT id FROM pair WHERE id = due.pair) ON CONFLICT (pair, side) DO NOTHING"
+    )
     # In the other roles, a limit now locks the account (`UserAccount.is_locked`), so nobody gains access.
     op.execute(
         "DELETE FROM console_session "

@@ -8,6 +8,7 @@ from typing import Any
 
 import msgspec
 
+from medmost.domain.pair import Pair
 from medmost.domain.record import Side
 from medmost.domain.states import DeliveryState
 from medmost.domain.traffic.priorities import FIRST_HISTORY_RANK, URGENT_RANK, Lane, history_rank
@@ -54,6 +55,8 @@ class Delivery(msgspec.Struct):
     clinic: str = ""
     replaces_copy: int = 0  # 1 if Gosuslugi displays an earlier copy of this personal record
     keeps_failing: int = 0  # 1 if it is a failed delivery that is still retried (rule: failing-writes-age)
+    digest: str = ""  # a keyed hash of the planned write
+    changed_at: float = 0.0  # when that digest last changed
 
     @property
     def is_failed(self) -> bool:
@@ -63,11 +66,11 @@ class Delivery(msgspec.Struct):
 
 COLUMNS = (
     "pair, side, kind, rank, state, token, attempts, first_at, not_before, lease_until, reason, "
-    "correlation, let_through, triggers, clinic, replaces_copy, keeps_failing"
+    "correlation, let_through, triggers, clinic, replaces_copy, keeps_failing, digest, changed_at"
 )
 _ASSIGNMENTS = ", ".join(f"{name} = excluded.{name}" for name in COLUMNS.split(", ")[2:])
 _SAVE = (
-    f"INSERT INTO delivery ({COLUMNS}) VALUES (?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?) "
+    f"INSERT INTO delivery ({COLUMNS}) VALUES (?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?) "
     f"ON CONFLICT (pair, side) DO UPDATE SET {_ASSIGNMENTS}, "
     # Only a due row stays marked as published. A claim can postpone a row without saving it as in flight.
     "relayed_until = CASE excluded.state WHEN 'due' THEN delivery.relayed_until END"
@@ -156,6 +159,8 @@ def save(tx: Transaction, rows: Iterable[Delivery]) -> None:
                 row.clinic,
                 row.replaces_copy,
                 row.keeps_failing,
+                row.digest,
+                row.changed_at,
             )
             for row in rows
         ],
@@ -277,11 +282,13 @@ def claim(
     operator has allowed it to bypass all of them, and it may then be in any lane of the kind.
     """
     values: Sequence[object] = (lane.first_rank, lane.last_rank)
-    selection = "AND owed.rank BETWEEN ? AND ? "
+    selection = "owed.state = 'due' AND owed.rank BETWEEN ? AND ? "
     if stops:
         values = [f"% {stop} %" for stop in stops]
-        selection = "AND owed.let_through != '' " + "AND owed.let_through || ' ' LIKE ? " * len(stops)
-    condition = f"owed.state = 'due' AND owed.side = ? AND owed.kind = ? {selection}"
+        # The concatenation prevents the use of the claim index, which contains all that the stops hold.
+        selection = "owed.state || '' = 'due' AND owed.let_through != '' "
+        selection += "AND owed.let_through || ' ' LIKE ? " * len(stops)
+    condition = f"owed.side = ? AND owed.kind = ? AND {selection}"
     return claim_where(
         tx, f"{condition}ORDER BY owed.rank, owed.pair LIMIT ?", (side, lane.kind, *values, limit), until
     )
@@ -483,6 +490,11 @@ def of_pairs_read_since(tx: Transaction, kind: str, since: float) -> list[tuple[
         "WHERE delivery.kind = ? AND (pair.g_seen_at > ? OR pair.e_seen_at > ?)"
     )
     return list(tx.execute(query, (kind, since, since)))
+
+
+def behind_since(delivery: Delivery, pair: Pair) -> float:
+    """Return when a delivery's target became outdated. A document's wait restarts `first_at`."""
+    return (delivery.side == Side.GOSUSLUGI and pair.delivery.waiting_since) or delivery.first_at
 
 
 def oldest_at(tx: Transaction) -> float | None:

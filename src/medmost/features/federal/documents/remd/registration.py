@@ -138,10 +138,19 @@ class Registration:
 
     async def resubmit(self, document: StoredDocument) -> None:
         """Resubmit a registered document that РЭМД has lost. Its local state remains registered."""
-        card = await self._database.read(lambda tx: self._build_card(tx, document))
-        response = await self.remd.register(card, str(uuid4()), self._context.clock.now())
+        message_id = new_message_id(document.id)
+
+        def prepare(tx: Transaction) -> DocumentCard:  # РЭМД may answer this message with a new number
+            contents = outcomes.with_message(document.contents, message_id)
+            documents.save(tx, self._context.cipher, msgspec.structs.replace(document, contents=contents))
+            return self._build_card(tx, document)
+
+        card = await self._database.write(prepare)
+        response = await self.remd.register(card, message_id, self._context.clock.now())
         if response.error is not None:
             raise response.error
+        store = partial(outcomes.store_response, context=self._context, document=document, response=response)
+        await self._database.write(store)
 
     async def find_document(self, document: StoredDocument) -> RemdResponse | None:
         """Search РЭМД for a document that was sent.
@@ -218,10 +227,17 @@ class Registration:
 
     async def _search_by_patient(self, item: _Unconfirmed, now: float) -> None:
         item.back_off(now)
-        if (document := await self._load(item.id)) is not None:
-            with suppress(Stale):  # the document may no longer be disclosed to РЭМД
-                if (response := await self.find_document(document)) is not None:
-                    await self._store_found(item, response)
+        if (document := await self._load(item.id)) is None:
+            return
+        try:
+            response = await self.find_document(document)
+        except Stale:
+            # The patient has withdrawn consent. A search of the clinic's documents does not name them.
+            if self.remd.settings.search_by == "organization":
+                await self._search_by_organization([item], now)
+            return
+        if response is not None:
+            await self._store_found(item, response)
 
     async def _search_by_organization(self, group: list[_Unconfirmed], now: float) -> bool:
         """Search for the documents of one organization and edition. Return False if РЭМД rejects that."""
@@ -242,13 +258,16 @@ class Registration:
             item.back_off(now)
         for item in group:
             if item.uid in numbers and (document := await self._load(item.id)) is not None:
-                with suppress(Stale, Refused):
-                    card = await self._database.read(partial(self._build_card, document=document))
-                    response = await self.remd.result_of_found(
-                        card, numbers[item.uid], self._context.clock.now()
-                    )
-                    await self._store_found(item, response)
+                with suppress(Refused):
+                    await self._store_found(item, await self._result_of(document, numbers[item.uid]))
         return True
+
+    async def _result_of(self, document: StoredDocument, number: str) -> RemdResponse:
+        try:
+            card = await self._database.read(partial(self._build_card, document=document))
+        except Stale:  # it may not be disclosed any longer, but Gosuslugi shows it
+            return RemdResponse("registered", number)
+        return await self.remd.result_of_found(card, number, self._context.clock.now())
 
     async def _store_found(self, item: _Unconfirmed, response: RemdResponse) -> None:
         record = partial(self._record_result, about=(item.uid, ""), response=response)
@@ -280,9 +299,12 @@ class Registration:
                 [DataProblem("", *_(t"the dictionary {oid} is not loaded")) for oid in missing]
             )
         contents = document.contents
-        source = self._context.load_pairs(tx, [document.pair])[document.pair].pair.emias.doc
+        pair = self._context.load_pairs(tx, [document.pair])[document.pair].pair
         mapping = self._context.mappings[document.kind]
-        record = mapping.read(Side.EMIAS, source).fields if source is not None else {}
+        if (source := pair.emias.doc) is not None:
+            record = mapping.read(Side.EMIAS, source).fields
+        else:  # the canceling version of a deleted result
+            record = (pair.gosuslugi.current or {}) | (contents.header or {})
         department = load_organization(tx, self._context, record.get("organization_oid")) or {}
         return DocumentCard(
             record=record,

@@ -36,6 +36,8 @@ class ReadPurpose(NamedTuple):
 
 WEBHOOK: Final = ReadPurpose("webhook", is_webhook=True, may_be_outdated=True)
 READ: Final = ReadPurpose("read", may_be_outdated=True, is_by_id=True)
+LAST_READ: Final = READ._replace(compares_content=True)
+"""The read before a registration. A new label on an Encounter or a Patient changes no version of a record."""
 CITIZEN_REQUEST: Final = ReadPurpose("asked")
 """A booking or cancellation that a citizen requests through medmost."""
 REPAIR: Final = ReadPurpose(

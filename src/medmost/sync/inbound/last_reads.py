@@ -9,6 +9,8 @@ from functools import partial
 from typing import Final
 
 from medmost.domain.errors import MedmostError
+from medmost.domain.reads.read_purposes import LAST_READ
+from medmost.domain.reasons import reasons_of
 from medmost.domain.record import POLICY, Observation
 from medmost.domain.states import Presence
 from medmost.store.database import Database
@@ -61,8 +63,9 @@ class LastReads:
         if row is None or row.pair.emias.presence != Presence.HERE:
             return {}, False
         card = current_card(tx, self._context, row.patient_index)
+        # Versions are not compared: every read of a FHIR report whose order was deleted has a new one.
         sources: _Sources = {
-            (item.kind, item.emias.ref or ""): (item.emias.version, item.emias.current, item.hold)
+            (item.kind, item.emias.ref or ""): (item.emias.doc, item.emias.current, reasons_of(item))
             for item in (row.pair, *([card.pair] if card else []))
         }
         return sources, row.pair.reads.suspicion is not None
@@ -76,7 +79,7 @@ class LastReads:
         for kind in sorted({kind for kind, _ in wanted}, key=lambda kind: kind != POLICY):
             records += await self._read(kind, {ref for other, ref in wanted if other == kind})
         if records:
-            await ingest_read(self._context, self._database, records, requested_at)
+            await ingest_read(self._context, self._database, records, requested_at, LAST_READ)
         return {(record.kind, record.ref) for record in records}
 
     async def _read(self, kind: str, refs: Collection[str]) -> list[Observation]:

@@ -6,9 +6,11 @@ from medmost.domain.errors import Transient
 from medmost.domain.record import Side
 from medmost.translation import verbatim
 from support.documents import clinic as remd
+from support.documents.fhir_laboratory import laboratory, signed_report
 from support.fakes.fer_hub import BORIS
 from support.fakes.remd import Register
 from support.memory.app import ManualClock
+from support.memory.fhir_clinic import ref
 
 pytestmark = pytest.mark.slow
 
@@ -68,3 +70,44 @@ async def test_document_waits_for_the_clinic_but_its_canceling_version_does_not(
     monkeypatch.setattr(env.emias, "read", fail)
     await sign_without_a_poll(env, register, tmp_path)
     assert len(register.registered) == 2
+
+
+NOPAT = {"security": [{"system": "http://terminology.hl7.org/CodeSystem/v3-ActCode", "code": "NOPAT"}]}
+
+
+@pytest.mark.parametrize(
+    ("type_", "change", "registered"),
+    [
+        ("Encounter", {"status": "finished"}, 1),
+        ("Encounter", {"meta": NOPAT}, 0),
+        ("Patient", {"meta": NOPAT}, 0),
+        ("ServiceRequest", {"meta": NOPAT}, 0),
+        ("ServiceRequest", None, 1),  # after the deletion, every read of the report has a new version
+    ],
+)
+async def test_fhir_report_is_read_with_its_encounter_order_and_card(tmp_path, type_, change, registered):
+    register = Register()
+
+    async def prepare(env):
+        remd.send_documents(env, tmp_path, remd=register.at(tmp_path))
+        register.connect(env)
+        await remd.load_dictionaries(env)
+
+    clinic = laboratory()
+    clinic.put({"resourceType": "Encounter", "id": "e", "status": "in-progress"})
+    clinic.put({"resourceType": "ServiceRequest", "id": "s", "status": "completed"})
+    clinic.put(
+        signed_report("Observation/o", encounter=ref("Encounter/e"), basedOn=[ref("ServiceRequest/s")])
+    )
+    async with clinic.synchronized(tmp_path, prepare, channels=remd.CHANNELS) as env:
+        (document,) = await remd.waiting(env)
+        (resource,) = clinic.server.records[type_].values()
+        if change is None:
+            clinic.server.remove(type_, resource["id"])
+        else:
+            clinic.put(resource | change)
+        file = document.contents.file
+        await remd.sign(env, document, await remd.signature(tmp_path, file, document.contents.doctor))
+        for _ in range(3):
+            await env.engine.deliverers[Side.GOSUSLUGI]._run_once()
+        assert len(register.received) == registered

@@ -81,14 +81,16 @@ def follow_portal(work: WorkingSet, row: PairRow, kind: Kind) -> None:
     """Delete the stored copy of a document that no longer shows the citizen anything."""
     pair = row.pair
     copy = pair.gosuslugi
+    # Nothing is left to cancel. Release 0.12.0 has also tried to delete a registered canceling version.
+    is_over = pair.retraction == "confirmed" or (pair.retraction and is_ended_document(pair, kind))
+    if is_over and pair.rejection and pair.rejection.code == CANNOT_CANCEL_CODE:
+        pair.rejection = None
     # РЭМД's operator has withdrawn the document. If the result returns, it gets the next version.
     if pair.retraction == "confirmed" and kind.ending is Ending.VERSION:
         for document in registered_versions(work, row):
             documents.save(work.tx, work.context.cipher, replace(document, state=DocumentState.WITHDRAWN))
         if pair.result.erased_set:
             pair.result.erased_set = replace(pair.result.erased_set, documents=())
-        if pair.rejection and pair.rejection.code == CANNOT_CANCEL_CODE:
-            pair.rejection = None
         pair.retraction = None
         confirm_delete(pair, Side.GOSUSLUGI, copy.version)
         pair.first_copy.had_copy = False  # a canceled result has no document left to cancel

@@ -21,7 +21,9 @@ from medmost.features.records.pairs.schemas import ReleasePair, ShowCard
 from medmost.operations.effects import Damage, as_channels_do
 from medmost.store.channels import documents
 from medmost.store.records import pairs
+from medmost.store.records.reads import rechecks
 from medmost.sync.inbound.ingest import ingest_mapped
+from medmost.sync.rereads.due_pairs import recheck_next_batch
 from medmost.sync.rereads.patient_links import read_pending_records
 from medmost.upgrades import document_people
 from support.documents import clinic as remd
@@ -193,6 +195,23 @@ async def test_canceling_version_opens_no_later_task(site, change):
     await site.sign()
     assert (site.versions(), await site.tasks(), await site.warnings()) == ([[1, 2]], [], [])
     assert await site.findings() == []
+
+
+async def test_upgrade_ends_the_letter_about_a_canceled_and_then_deleted_result(site, monkeypatch):
+    pair = await site.pair()
+    site.env.emias.edit("result", site.ref, status="CANCELLED")
+    await site.sign()
+    with monkeypatch.context() as patch:  # release 0.12.0 has tried to delete the canceling version
+        for module in ("domain.retractions", "domain.visibility", "sync.pairs.registered_documents"):
+            patch.setattr(f"medmost.{module}.is_ended_document", lambda *_: False)
+        patch.setattr("medmost.sync.pairs.planning.plan_ending", lambda _, __, writes: writes)
+        site.env.emias.remove("result", site.ref)
+        await site.wait()
+        assert await site.tasks() == ["not_withdrawn"]
+    await site.env.database.write(lambda tx: rechecks.add(tx, pair, 0))
+    await site.env.database.write(lambda tx: recheck_next_batch(tx, site.env.context))
+    await site.wait()
+    assert (await site.tasks(), await remd.waiting(site.env)) == ([], [])
 
 
 async def test_withdrawn_document_is_registered_again_when_its_result_returns(site):

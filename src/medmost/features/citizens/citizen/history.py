@@ -222,11 +222,9 @@ def describe(
             state = "checked"
         is_outdated = state != "both" and _is_copy_outdated(work, row, catalog)
         is_outdated |= bool(finding and finding.exposed)
-        if (
-            state == "both"
-            and is_reported_move(row.pair.gosuslugi)
-            and is_shown_as_canceled(definition, row.pair)
-        ):
+        is_moved = is_reported_move(row.pair.gosuslugi) and is_shown_as_canceled(definition, row.pair)
+        # An erasure deletes a moved booking, and leaves only its visit.
+        if (state == "both" and is_moved) or (state == "not_booked" and row.pair.booking.move):
             state = "moved"
         warning = _warning(definition, row, is_outdated=is_outdated)
         edition = documents.registered_edition(tx, row.pair.id) if state == "registered" else None

@@ -1,12 +1,15 @@
 """The clinic must call a patient whose booking through FER it has moved."""
 
 import re
+from pathlib import Path
 
 import pytest
 
 from medmost.dispatch import run
 from medmost.features.administration.erasure.schemas import ErasePerson
 from medmost.features.administration.erasure.service import erase_person
+from medmost.features.citizens.links.create import LinkRequest, open_link
+from medmost.features.daily_work.patients.schemas import FindPatients, ShowPatient
 from medmost.features.daily_work.tasks.schemas import (
     AcceptRecords,
     ListTasks,
@@ -15,6 +18,8 @@ from medmost.features.daily_work.tasks.schemas import (
     WriteLetter,
 )
 from medmost.sync.rereads.due_pairs import recheck_next_batch
+from medmost.sync.rereads.patient_links import read_pending_records
+from support.console.server import app_of
 from support.fakes import fer_hub
 from support.memory.app import ManualClock
 from support.memory.citizen import citizen_pages, operator_app, session_of
@@ -96,3 +101,20 @@ async def test_call_outlasts_an_erasure(env, is_before):
     await edit(env, None if is_before else 19)
     await env.synchronize()
     assert (await tasks(env), await notices(env)) == (["moved_booking"], 0)
+
+    request = LinkRequest(
+        account="1000000001", policy_number=fer_hub.ANNA, consent={"text": "бланк № 2"}, consent_hash=""
+    )
+    await env.database.write(lambda tx: open_link(tx, env.context, request))
+    while await read_pending_records(env.context, env.database, env.engine.pollers, set()):
+        await env.synchronize()
+    history = await citizen_pages(env).policy_history(session_of(env, fer_hub.ANNA, "1000000001"), 0, "en")
+    assert [record.state for record in history.flowed if record.kind == "visit"] == ["moved"]
+
+
+async def test_patients_page_and_certificate_say_that_an_upcoming_visit_is_retained(env, tmp_path):
+    erased = await erase_person(env.app, ErasePerson(fer_hub.ANNA))
+    assert "Из них предстоящих приёмов: 1." in Path(erased.act).read_text()
+    app = app_of(env, tmp_path)
+    (pair,) = await run(app, FindPatients(fer_hub.ANNA))
+    assert "was erased" in (await run(app, ShowPatient(pair))).obstacle.text["en"]

@@ -76,14 +76,16 @@ def import_signed_file(
     )
     if edition is None:
         raise _invalid_file(_("its edition is not installed"))
+    versions = documents.of_pair(tx, context.cipher, row.pair.id)
+    uid = document_uid(context, row.pair.id, header.version, checked.file)
+    existing = next((item for item in versions if item.uid == uid), None)
+    # The registered file may contradict a card that has been corrected since (rule: document-follows-card).
+    if existing and existing.state in PUBLISHED:
+        return None
     error = _check_patient(tx, context, drafts, row, header) or _check_date(
         tx, drafts, edition.number, header
     )
-    versions = documents.of_pair(tx, context.cipher, row.pair.id)
-    uid = document_uid(context, row.pair.id, header.version, checked.file)
-    if existing := next((item for item in versions if item.uid == uid), None):
-        if existing.state in PUBLISHED:
-            return None
+    if existing:
         return error or _with_current_signatures(tx, context, existing, checked)
     last_registered = max((item.version for item in versions if item.state in PUBLISHED), default=0)
     # A document is dated by its creation, which cannot precede the study or vaccination.

@@ -74,6 +74,26 @@ async def test_signed_file_is_registered_unchanged(tmp_path: Path) -> None:
         assert len(register.registered) == 2
 
 
+async def test_registered_file_is_served_until_emias_signs_one_for_a_corrected_card(tmp_path: Path) -> None:
+    register = Register()
+    emias = SignedFileSource()
+    clock = ManualClock()
+    async with clinic(tmp_path, clock=clock, remd=register.at(tmp_path), emias=emias) as env:
+        register.connect(env)
+        ref = env.emias.put("result", record("result"))
+        await deliver(env)
+        for version in (1, 2):
+            emias.files[ref] = await signed_document(env, tmp_path, ref, version)
+            clock.at += 301
+            await deliver(env)
+            await register.work()
+            env.emias.edit("policy", *env.emias.refs("policy"), birthDate="1985-05-13")
+            await env.synchronize()
+            assert await env.states("result") == {"behind" if version == 1 else "level": 1}
+            assert await register.file(list(register.registered)[-1])
+        assert len(register.registered) == 2
+
+
 async def test_rejected_signature_is_fetched_again(tmp_path: Path) -> None:
     register = Register()
     emias = SignedFileSource()

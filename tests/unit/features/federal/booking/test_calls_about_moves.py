@@ -73,6 +73,12 @@ async def test_each_new_time_needs_a_call_until_somebody_confirms_it(env):
     await edit(env, 20)
     assert await tasks(env) == ["moved_booking"]
 
+    await run(env.app, AcceptRecords([details.items[0].pair], ""))
+    branch = f"{fer_hub.CLINIC}1"
+    env.emias.put("organization", fer_hub.record("organization", oid=branch, parent_oid=None))
+    await edit(env, lpuOid=branch)
+    assert await tasks(env) == ["moved_booking"]
+
 
 @pytest.mark.parametrize("event", ["canceled", "passed", "deleted"])
 async def test_call_ends_with_the_visit(env, event):

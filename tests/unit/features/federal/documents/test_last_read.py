@@ -72,6 +72,22 @@ async def test_document_waits_for_the_clinic_but_its_canceling_version_does_not(
     assert len(register.registered) == 2
 
 
+def synchronized(clinic, register, folder):
+    async def prepare(env):
+        remd.send_documents(env, folder, remd=register.at(folder))
+        register.connect(env)
+        await remd.load_dictionaries(env)
+
+    return clinic.synchronized(folder, prepare, channels=remd.CHANNELS)
+
+
+async def sign_and_deliver(env, document, folder):
+    contents = document.contents
+    await remd.sign(env, document, await remd.signature(folder, contents.file, contents.doctor))
+    for _ in range(3):
+        await env.engine.deliverers[Side.GOSUSLUGI]._run_once()
+
+
 NOPAT = {"security": [{"system": "http://terminology.hl7.org/CodeSystem/v3-ActCode", "code": "NOPAT"}]}
 
 
@@ -87,27 +103,33 @@ NOPAT = {"security": [{"system": "http://terminology.hl7.org/CodeSystem/v3-ActCo
 )
 async def test_fhir_report_is_read_with_its_encounter_order_and_card(tmp_path, type_, change, registered):
     register = Register()
-
-    async def prepare(env):
-        remd.send_documents(env, tmp_path, remd=register.at(tmp_path))
-        register.connect(env)
-        await remd.load_dictionaries(env)
-
     clinic = laboratory()
     clinic.put({"resourceType": "Encounter", "id": "e", "status": "in-progress"})
     clinic.put({"resourceType": "ServiceRequest", "id": "s", "status": "completed"})
     clinic.put(
         signed_report("Observation/o", encounter=ref("Encounter/e"), basedOn=[ref("ServiceRequest/s")])
     )
-    async with clinic.synchronized(tmp_path, prepare, channels=remd.CHANNELS) as env:
+    async with synchronized(clinic, register, tmp_path) as env:
         (document,) = await remd.waiting(env)
         (resource,) = clinic.server.records[type_].values()
         if change is None:
             clinic.server.remove(type_, resource["id"])
         else:
             clinic.put(resource | change)
-        file = document.contents.file
-        await remd.sign(env, document, await remd.signature(tmp_path, file, document.contents.doctor))
-        for _ in range(3):
-            await env.engine.deliverers[Side.GOSUSLUGI]._run_once()
+        await sign_and_deliver(env, document, tmp_path)
         assert len(register.received) == registered
+
+
+@pytest.mark.parametrize("has_left", [False, True])
+async def test_doctor_who_has_left_is_not_asked_to_cancel_a_deleted_report(tmp_path, has_left):
+    register = Register()
+    clinic = laboratory()
+    async with synchronized(clinic, register, tmp_path) as env:
+        await remd.sign_all(env, tmp_path)
+        await register.work()
+        clinic.put(clinic.server.records["Practitioner"]["doctor"] | {"active": not has_left})
+        clinic.put(report := signed_report("Observation/o"))
+        await remd.deliver(env)
+        clinic.server.remove("DiagnosticReport", report["id"])
+        await remd.deliver(env)
+        assert len(await remd.waiting(env)) == (0 if has_left else 1)

@@ -210,6 +210,7 @@ async def test_upgrade_ends_the_letter_about_a_canceled_and_then_deleted_result(
         assert await site.tasks() == ["not_withdrawn"]
     await site.env.database.write(lambda tx: rechecks.add(tx, pair, 0))
     await site.env.database.write(lambda tx: recheck_next_batch(tx, site.env.context))
+    assert await site.tasks() == []
     await site.wait()
     assert (await site.tasks(), await remd.waiting(site.env)) == ([], [])
 

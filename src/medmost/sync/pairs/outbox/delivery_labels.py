@@ -4,7 +4,7 @@ A *trigger* names the external change that makes a write necessary, such as `emi
 counts and holds only the deliveries with its trigger (rule: stops-hold-their-trigger).
 """
 
-from medmost.domain.kinds import Kind
+from medmost.domain.kinds import Ending, Kind
 from medmost.domain.merge import PlannedWrite, changed
 from medmost.domain.pair import Pair
 from medmost.domain.patients.reassignment import has_other_patients_copy
@@ -31,7 +31,7 @@ def label_deliveries(work: UnitOfWork, row: PairRow, plan: Plan) -> None:
     for side in BOTH:
         if (delivery := work.delivery(pair.id, side)) is None:
             continue
-        _label_digest(work, delivery, plan.merged.writes.get(side))
+        _label_digest(work, delivery, pair, plan.merged.writes.get(side))
         # The copy has become wrong in a new way, for example through a withdrawal of consent.
         if plan.retracts and delivery.rank > URGENT_RANK:
             end_backoff(work, delivery)
@@ -83,9 +83,13 @@ def _label_set_aside(work: UnitOfWork, delivery: Delivery, *, is_set_aside: bool
         work.save_delivery(delivery)
 
 
-def _label_digest(work: UnitOfWork, delivery: Delivery, write: PlannedWrite | None) -> None:
+def _label_digest(work: UnitOfWork, delivery: Delivery, pair: Pair, write: PlannedWrite | None) -> None:
     """Record when the planned write last changed, so that a release can leave unseen values held."""
-    values = write and (write.op, sorted(write.fields.items()))
+    fields = write.fields if write else {}
+    # A document's next version is made from the whole record, also from the fields that its copy lacks.
+    if write and write.op == "put" and work.context.kind(pair.kind).ending is Ending.VERSION:
+        fields = (pair.emias.current or {}) | fields
+    values = write and (write.op, sorted(fields.items()))
     digest = work.context.cipher.tag("write", repr((delivery.pair, values)))
     if digest != delivery.digest:
         delivery.digest = digest

@@ -24,6 +24,7 @@ from medmost.sync.pairs.consents.authorization import Access, authorize
 from medmost.sync.pairs.context import Context, MappedObservation
 from medmost.sync.pairs.working_set import WorkingSet
 from medmost.systems.http.limits import request_purpose
+from medmost.systems.retries import with_retries
 from medmost.translation import gettext as _
 
 
@@ -71,7 +72,7 @@ async def _permitted_values(app: App, finding: AuditFinding) -> dict[Side, Field
         return {}
     for side, ref in refs.items():
         with request_purpose("interactive"):  # a user is waiting for the response
-            observation = await app.systems[side].read(finding.kind, ref)
+            observation = await with_retries(partial(app.systems[side].read, finding.kind, ref))
         if observation is not None and not observation.gone:
             records[side] = app.context.map_observation(observation)
     if (ids := await app.database.read(find_pairs)) is None:

@@ -71,7 +71,8 @@ async def review_findings(app: App, request: ReviewFindings) -> dict[str, list[F
     with request_purpose("interactive"):  # a user is waiting for the response
         await recheck(app, await app.database.read(read))
     rows = [row for row in await app.database.read(read) if row.what not in SIDE_EFFECTS]
-    return {row.id: await current_values(app, finding_of(row)) for row in rows}
+    values = await asyncio.gather(*(current_values(app, finding_of(row)) for row in rows))
+    return {row.id: fields for row, fields in zip(rows, values, strict=True)}
 
 
 def _describe(app: App, row: StoredFinding) -> Message:

@@ -1,5 +1,6 @@
 """A repair writes only the values that were current when its page was loaded, and its report says so."""
 
+import asyncio
 import re
 from collections.abc import AsyncIterator
 from pathlib import Path
@@ -144,3 +145,25 @@ async def test_report_does_not_mark_a_finding_that_returned_after_its_repair(env
     first, second = [(await env.operate("runs.show", what="audit", id=id_))[1] for id_ in (1, 2)]
     assert (first["repaired"], len(second["report"]["findings"])) == ([0, 1], 2)
     assert not second.get("repaired")
+
+
+async def test_review_reads_its_findings_together_and_retries_a_failed_read(
+    env: ConsoleEnv, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("medmost.systems.retries.RECORD_DELAYS", (0.0, 0.0))
+    recheck, read = findings_service.recheck, env.backend.gosuslugi.read
+    both_are_read = asyncio.Barrier(2)
+
+    async def slow_read(kind: str, ref: str) -> Any:
+        await asyncio.wait_for(both_are_read.wait(), 20)
+        return await read(kind, ref)
+
+    async def recheck_and_fail(*arguments: Any) -> None:
+        await recheck(*arguments)
+        env.backend.emias.start_outage(calls=1)
+        monkeypatch.setattr(env.backend.gosuslugi, "read", slow_read)
+
+    monkeypatch.setattr(findings_service, "recheck", recheck_and_fail)
+    async with env.browser("senior") as client:
+        page = await open_page(client, await review_page(client, await task_page(env)))
+    assert re.sub(r"[\s-]", "", page.text_content()).count("1111111") == 2

@@ -19,6 +19,12 @@ def upgrade() -> None:
     op.execute("CREATE INDEX delivery_awaits_final ON delivery (pair) WHERE reason = 'final'")
     op.execute("ALTER TABLE delivery ADD COLUMN digest VARCHAR DEFAULT '' NOT NULL")
     op.execute("ALTER TABLE delivery ADD COLUMN changed_at FLOAT DEFAULT '0' NOT NULL")
+    # A proposal to release a safety stop, or its open page, can be older than a held change.
+    op.execute(
+        "UPDATE delivery SET changed_at = COALESCE((SELECT CASE delivery.side WHEN 'emias' THEN g_seen_at "
+        "ELSE e_seen_at END FROM pair WHERE pair.id = delivery.pair), 0) "
+        "WHERE EXISTS (SELECT 1 FROM brake WHERE released_at IS NULL)"
+    )
     op.execute("DROP INDEX delivery_let_through")
     op.execute(
         "CREATE INDEX delivery_let_through ON delivery (side, kind, rank, pair) WHERE let_through != ''"

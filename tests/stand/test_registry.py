@@ -124,6 +124,28 @@ async def test_clerk_enters_a_result_with_values(client: Client, visitor: Visito
     assert result["collectedAt"] == "2026-11-01T09:30:00+03:00"
     assert [row["interpretation"] for row in result["observations"]] == ["H", "N"]
     assert result["observations"][0]["value"] == pytest.approx(float(first.high) + 1)
+    assert (result["specimen"], result["doctor"]["post"]) == (BLOOD.specimen, BLOOD.post)
+    assert result["doctor"]["snils"] == page.form("/results/new")["doctor"]
+
+
+async def test_clerk_corrects_and_cancels_a_result(client: Client, visitor: Visitor) -> None:
+    await enter(visitor)
+    first, second = (f"value-{test.code}" for test in BLOOD.tests[:2])
+    page = await visitor.open(f"{PATIENT}/results/new?panel={BLOOD.code}")
+    await visitor.send(page, "/results/new", **{first: "137,5", second: "следы"})
+    entered = (await export_records(client, "results"))[-1]
+
+    form = await visitor.open(f"/registry/results/{entered['id']}/correction")
+    rejected = await visitor.send(form, "/correction", **{first: "много"})
+    assert (rejected.status, rejected.form("/correction")[first]) == (422, "много")
+    card = await visitor.send(rejected, "/correction", **{first: "141"})
+    corrected = (await export_records(client, "results"))[-1]
+    assert [row["value"] for row in corrected["observations"]] == [141, "следы"]
+    assert (corrected["documentId"], corrected["doctor"]) == (entered["documentId"], entered["doctor"])
+
+    card = await visitor.send(card, f"/results/{entered['id']}/cancel")
+    assert (await export_records(client, "results"))[-1]["status"] == "CANCELLED"
+    assert f"/results/{entered['id']}/" not in card.html
 
 
 async def test_clerk_enters_a_vaccination(client: Client, visitor: Visitor) -> None:

@@ -7,14 +7,14 @@ from aiohttp import web
 from medmost_stand.data.record import Record
 from medmost_stand.data.rejection import RejectionReason, RequestRejected
 from medmost_stand.data.schema import Body
-from medmost_stand.emias import cards
+from medmost_stand.emias import cards, result_form
 from medmost_stand.emias.forms import VISIT
 from medmost_stand.emias.staff_auth import REGISTRY, StaffAuth
 from medmost_stand.server.base import SystemState
 from medmost_stand.server.call import Call
 from medmost_stand.server.screens import PageRenderer, read_form
 from medmost_stand.world.actions.base import CANCEL_REASONS
-from medmost_stand.world.laboratory import PANELS
+from medmost_stand.world.laboratory import PANELS, Panel
 
 _MAX_SEARCH_RESULTS = 30
 
@@ -114,9 +114,15 @@ class Registry:
     async def new_result(self, call: Call) -> web.Response:
         """Render the test result form. The user first selects a panel and then enters its values."""
         policy = self.record("policies", call.id)
-        code = call.request.query.get("panel")
-        panel = next((candidate for candidate in PANELS if candidate.code == code), None)
-        return self._render(call, "result.html", policy=policy, panels=PANELS, panel=panel, values={})
+        panel = result_form.panel_of(call.request.query.get("panel"))
+        doctors = self.doctors_for(policy)
+        return self._render(call, "result.html", policy=policy, panel=panel, doctors=doctors, values={})
+
+    async def correction(self, call: Call) -> web.Response:
+        """Render the test result form with the values of an existing result."""
+        result = self.record("results", call.id)
+        context = {"policy": self.policy_of(result), "panel": self.panel_of(result), "corrected": call.id}
+        return self._render(call, "result.html", 200, values=result_form.values_of(result), **context)
 
     async def new_vaccination(self, call: Call) -> web.Response:
         """Render the vaccination form."""
@@ -147,6 +153,16 @@ class Registry:
         if not policies:
             raise RequestRejected(RejectionReason.NOT_FOUND, "Полиса этой записи в системе нет", status=404)
         return cards.fields_with_id(policies[0])
+
+    def panel_of(self, result: Body) -> Panel:
+        """Return a result's panel, or raise `RequestRejected` if the form has no such service."""
+        if (panel := result_form.panel_of(result.get("serviceCode"))) is None:
+            raise RequestRejected(RejectionReason.NOT_FOUND, "Для этой услуги нет формы", status=404)
+        return panel
+
+    def doctors_for(self, policy: Body) -> dict[str, Body]:
+        """Return the doctors who can issue a patient's result, by SNILS."""
+        return result_form.doctors_for(policy, self._doctors())
 
     def _render_slots(self, call: Call, policy: Body, schedule: Body, action: str) -> web.Response:
         days = cards.upcoming_slots(self._system, schedule["scheduleId"], free=True)
@@ -182,6 +198,7 @@ class Registry:
         helpers = {
             "statuses": cards.STATUSES,
             "result_statuses": cards.RESULTS,
+            "panels": PANELS,
             "format_time": cards.format_time,
         }
         return self._screens.render(

@@ -3,26 +3,18 @@
 Like every other write by a user, these go through `UserWriter`, are validated and trigger webhooks.
 """
 
-import re
-import uuid
-from datetime import datetime
-from decimal import Decimal, InvalidOperation
-
 from aiohttp import web
 
 from medmost_stand.activity.user_writes import UserWriter
-from medmost_stand.clock import MOSCOW
 from medmost_stand.data.rejection import RejectionReason, RequestRejected
 from medmost_stand.data.schema import Body
-from medmost_stand.emias import cards
+from medmost_stand.emias import cards, result_form
 from medmost_stand.emias.registry import Registry
 from medmost_stand.emias.staff_auth import REGISTRY
 from medmost_stand.server.base import SystemState
 from medmost_stand.server.call import Call
 from medmost_stand.server.screens import Form, PageRenderer
-from medmost_stand.world.laboratory import PANELS, Panel, Test, flag
-
-_INTERPRETATIONS = {"none": "N", "low": "L", "high": "H"}
+from medmost_stand.world.laboratory import Panel
 
 
 class RegistryActions:
@@ -144,29 +136,69 @@ class RegistryActions:
         schedules = self._system.collections["schedules"].equal({"scheduleId": slot["scheduleId"]})
         return f"{REGISTRY}/schedules/{schedules[0].id}" if schedules else f"{REGISTRY}/schedules"
 
+    def patient_url_for_result(self, call: Call) -> str:
+        """Return the URL of the patient page for the result in the request path."""
+        return patient_url(self._registry.policy_of(self._registry.record("results", call.id))["id"])
+
     async def result(self, call: Call) -> web.Response:
         """Create a laboratory or diagnostic result. If it is invalid, redisplay the form with its values."""
         policy = self._registry.record("policies", call.id)
+        doctors = self._registry.doctors_for(policy)
         fields = dict[str, str]()
         panel: Panel | None = None
         try:
             fields = await self._screens.form(call)
-            panel = next((candidate for candidate in PANELS if candidate.code == fields.get("panel")), None)
-            if panel is None:
+            if (panel := result_form.panel_of(fields.get("panel"))) is None:
                 raise RequestRejected(RejectionReason.INVALID_FIELD, "Выберите анализ из списка")
-            body = self._document(policy, panel, fields)
+            if (schedule := doctors.get(fields.get("doctor", ""))) is None:
+                raise RequestRejected(RejectionReason.INVALID_FIELD, "Выберите врача из списка", "doctor")
+            now = self._system.clock.now().replace(second=0, microsecond=0)
             return await self._write_and_redirect(
                 call,
                 "POST",
                 "results",
                 record_id=None,
-                body=body,
+                body=result_form.new_result(policy, panel, schedule, fields, now),
                 url=patient_url(call.id),
                 message=f"Внесено: {panel.title}",
             )
         except RequestRejected as rejection:
-            context = {"policy": policy, "panels": PANELS, "panel": panel, "values": fields}
+            context = {"policy": policy, "panel": panel, "doctors": doctors, "values": fields}
             return self._registry.render_form_error(call, "result.html", rejection, **context)
+
+    async def correct_result(self, call: Call) -> web.Response:
+        """Change a result's values. If they are invalid, redisplay the form with them."""
+        result = self._fields("results", call.id)
+        policy = self._registry.policy_of(result)
+        panel = self._registry.panel_of(result)
+        fields = dict[str, str]()
+        try:
+            fields = await self._screens.form(call)
+            return await self._write_and_redirect(
+                call,
+                "PUT",
+                "results",
+                record_id=call.id,
+                body=result_form.with_findings(result, panel, fields),
+                url=patient_url(policy["id"]),
+                message=f"Исправлено: {panel.title}",
+            )
+        except RequestRejected as rejection:
+            context = {"policy": policy, "panel": panel, "corrected": call.id, "values": fields}
+            return self._registry.render_form_error(call, "result.html", rejection, **context)
+
+    async def cancel_result(self, call: Call, _fields: Form) -> web.Response:
+        """Cancel a result."""
+        result = self._fields("results", call.id)
+        return await self._write_and_redirect(
+            call,
+            "PUT",
+            "results",
+            record_id=call.id,
+            body=result | {"status": "CANCELLED"},
+            url=self.patient_url_for_result(call),
+            message=f"Отменено: {result['title']}",
+        )
 
     async def vaccination(self, call: Call) -> web.Response:
         """Record a vaccination. If it is invalid, redisplay the form with its values."""
@@ -200,28 +232,6 @@ class RegistryActions:
                 call, "vaccination.html", rejection, policy=policy, values=fields
             )
 
-    def _document(self, policy: Body, panel: Panel, fields: Form) -> Body:
-        now = self._system.clock.now().replace(second=0, microsecond=0)
-        rows = [_observation(test, fields.get(f"value-{test.code}", "")) for test in panel.tests]
-        observations = [row for row in rows if row is not None]
-        if not observations:
-            raise RequestRejected(RejectionReason.INVALID_FIELD, "Впишите хотя бы одно значение")
-        document = {
-            "documentId": str(uuid.uuid4()),
-            "policyNumber": policy["policyNumber"],
-            "type": "LAB" if panel.category == "laboratory" else "DIAG",
-            "title": panel.title,
-            "serviceCode": panel.code,
-            "status": "PRELIMINARY" if fields.get("preliminary") else "FINAL",
-            "collectedAt": _parse_local_time(fields.get("taken", "")),
-            "issuedAt": now.isoformat(),
-            "lpuOid": (policy["attachment"] or {}).get("lpuOid"),
-            "doctorFio": fields.get("doctor"),
-            "conclusion": fields.get("conclusion"),
-            "observations": observations,
-        }
-        return {name: value for name, value in document.items() if value not in (None, "")}
-
     def _free_slot(self, schedule: Body, slot_id: str) -> Body:
         record = self._system.collections["slots"].records.get(slot_id)
         body = {} if record is None or record.deleted else record.fields()
@@ -253,52 +263,3 @@ class RegistryActions:
 def patient_url(policy_id: str) -> str:
     """Return the URL of a patient's page."""
     return f"{REGISTRY}/policies/{policy_id}"
-
-
-_NON_NUMERIC_VALUE = re.compile(
-    r"не обнаружено|отрицательно|положительно|следы|\++|[<>] ?\d+([.,]\d+)?|\d+:\d+", re.IGNORECASE
-)
-"""Values that a laboratory reports instead of a number."""
-
-
-def _observation(test: Test, text: str) -> Body | None:
-    """Return a measured value in the EMIAS format, or None if the input is empty."""
-    if not text:
-        return None
-    if _NON_NUMERIC_VALUE.fullmatch(text.strip()):
-        return {"code": test.code, "name": test.name, "value": text.strip(), "unit": test.unit}
-    try:
-        value = Decimal(text.replace(",", "."))
-    except InvalidOperation:
-        value = Decimal("NaN")
-    if not value.is_finite() or abs(value) > 10**6:
-        raise RequestRejected(
-            RejectionReason.INVALID_FIELD, f"{test.name}: нужно число, например 5,4", f"value-{test.code}"
-        )
-    low = Decimal(test.low)
-    high = Decimal(test.high)
-    return {
-        "code": test.code,
-        "name": test.name,
-        "value": _number(value),
-        "unit": test.unit,
-        "low": _number(low),
-        "high": _number(high),
-        "interpretation": _INTERPRETATIONS[flag(value, low, high)],
-    }
-
-
-def _number(value: Decimal) -> int | float:
-    return int(value) if value == value.to_integral_value() else float(value)
-
-
-def _parse_local_time(text: str) -> str | None:
-    """Convert a `datetime-local` form value in Moscow time to ISO 8601, or return None if it is empty."""
-    if not text:
-        return None
-    try:
-        return datetime.fromisoformat(text).replace(tzinfo=MOSCOW).isoformat()
-    except ValueError:
-        raise RequestRejected(
-            RejectionReason.INVALID_FIELD, "Когда взят материал: нужны дата и время", "taken"
-        ) from None

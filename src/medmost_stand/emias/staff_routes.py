@@ -26,6 +26,7 @@ def registry_routes(registry: Registry, actions: RegistryActions, screens: PageR
     action = screens.action_route
     patient_path = f"{REGISTRY}/policies/{{id}}"
     visit_path = f"{REGISTRY}/visits/{{id}}"
+    result_path = f"{REGISTRY}/results/{{id}}"
     booking_path = f"{patient_path}/booking/{{schedule}}"
     return [
         page(REGISTRY, registry.home, "Поиск пациента"),
@@ -39,6 +40,11 @@ def registry_routes(registry: Registry, actions: RegistryActions, screens: PageR
         action(booking_path, actions.book, lambda call: call.request.path, "Запись на приём"),
         page(f"{patient_path}/results/new", registry.new_result, "Новый анализ"),
         screens.form_route(f"{patient_path}/results/new", actions.result, "Новый анализ"),
+        page(f"{result_path}/correction", registry.correction, "Исправление анализа"),
+        screens.form_route(f"{result_path}/correction", actions.correct_result, "Исправление анализа"),
+        action(
+            f"{result_path}/cancel", actions.cancel_result, actions.patient_url_for_result, "Отмена анализа"
+        ),
         page(f"{patient_path}/vaccinations/new", registry.new_vaccination, "Новая прививка"),
         screens.form_route(f"{patient_path}/vaccinations/new", actions.vaccination, "Новая прививка"),
         action(

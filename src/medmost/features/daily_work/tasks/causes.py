@@ -467,6 +467,17 @@ CAUSES: Final = {
         Party.SHIFT_LEAD,
         SERIOUS,
     ),
+    "last_read": Cause(
+        Label("a signed document waits because its record cannot be read"),
+        "",
+        Label(
+            "medmost reads a record and its patient's card again before it registers a document, and this "
+            "has failed for an hour. The document is registered as soon as both can be read."
+        ),
+        Party.CLINIC,
+        SERIOUS,
+        request=Label("Let medmost read these records and their patients' cards again."),
+    ),
     UNSERVED_FILE: Cause(
         Label("the document cannot be opened until its new version is signed"),
         "",

@@ -23,6 +23,7 @@ from medmost.store.transaction import Transaction, query_in
 URGENT: Final = SEVERITIES.index(CRITICAL)
 _URGENCY_SPAN: Final = 2**48
 """Greater than any pair ID, so that one number holds a record's urgency and its ID."""
+LAST_READ_PATIENCE_SECONDS: Final = 3600
 _NO_PAIR: Final = "CAST(NULL AS BIGINT)"
 
 
@@ -73,6 +74,11 @@ _SOURCES: Final = {
     "doctor_absent": _Source("upcoming_appointment WHERE absent_since is not null", "absent_since"),
     "defaults": _Source(f"delivery WHERE reason = '{WaitReason.DEFAULTS}'", "first_at"),
     "unsigned": _Source("document WHERE state = 'unsigned'", f"made_at + {OVERDUE_AFTER_SECONDS}"),
+    "last_read": _Source(
+        "document WHERE state = 'signed' AND EXISTS (SELECT 1 FROM delivery "
+        f"WHERE delivery.pair = document.pair AND reason = '{WaitReason.LAST_READ}')",
+        f"changed_at + {LAST_READ_PATIENCE_SECONDS}",
+    ),
     # A clerk may be limited to one clinic's double entry, so these tasks list no records.
     "entry": _Source(
         "comparison WHERE verdict IN ('undecided', 'asked')",
@@ -91,6 +97,8 @@ _TABLES: Final = {
     f"{source.since} AS since FROM {source.rows})"
     for cause, source in _SOURCES.items()
 }
+_OVERDUE: Final = (_TABLES["unsigned"], _TABLES["last_read"], _TABLES["entry"])
+"""The tables whose `since` is the time at which an item becomes overdue."""
 _IS_CONFIRMED: Final = (
     "(item.cause != 'orphaned' OR item.kind IN "
     "(SELECT kind FROM cursor WHERE system = 'emias' AND finished_at IS NOT NULL))"
@@ -197,7 +205,7 @@ def _items(table: str, now: float) -> tuple[str, list[float]]:
         f"ON {_covers('task_wait')} AND task_wait.until > ? "
         f"WHERE (task_wait.until IS NULL OR task_wait.until < {ACCEPTED:.0f})"
     )
-    if table in (_TABLES["unsigned"], _TABLES["entry"]):  # `since` is when an item becomes overdue
+    if table in _OVERDUE:
         return f"{query} AND item.since <= ?", [now, now]
     return f"{query} AND {_IS_CONFIRMED}" if table == "pair_cause" else query, [now]
 

@@ -4,6 +4,7 @@ import pytest
 
 from medmost.domain.errors import Transient
 from medmost.domain.record import Side
+from medmost.features.daily_work.tasks import grouping
 from medmost.translation import verbatim
 from support.documents import clinic as remd
 from support.documents.fhir_laboratory import laboratory, signed_report
@@ -70,6 +71,25 @@ async def test_document_waits_for_the_clinic_but_its_canceling_version_does_not(
     monkeypatch.setattr(env.emias, "read", fail)
     await sign_without_a_poll(env, register, tmp_path)
     assert len(register.registered) == 2
+
+
+async def test_record_that_cannot_be_read_for_an_hour_opens_a_task(site, tmp_path, monkeypatch):
+    env, register = site
+
+    async def refuse(*_):
+        raise Transient("MM-SYS-DENIED", verbatim("403"))
+
+    async def causes_after(seconds):
+        env.context.clock.at += seconds
+        await sign_without_a_poll(env, register, tmp_path)
+        tasks = await env.database.read(lambda tx: grouping.current(tx, None, env.context.clock.now()))
+        return [group.problem.cause for task in tasks for group in task.groups]
+
+    with monkeypatch.context() as patch:
+        patch.setattr(env.emias, "read", refuse)
+        assert [await causes_after(seconds) for seconds in (0, 1800, 1900)] == [[], [], ["last_read"]]
+    assert await causes_after(31) == []
+    assert len(register.registered) == 1
 
 
 def synchronized(clinic, register, folder):

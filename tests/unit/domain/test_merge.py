@@ -686,5 +686,5 @@ def test_another_doctor_causes_a_write_without_a_changed_field(changed_at: float
     fields = {"key": "k"}
     sides = {"emias": live(fields, fields), "gosuslugi": live(fields, fields)}
     pair = pair_with(id=1, kind="thing", doctor_changed_at=changed_at, **sides)
-    merged = merge(pair, kind(Field(name="key"), sole_writer_sides=(Side.GOSUSLUGI,)))
+    merged = merge(pair, kind(Field(name="key"), channel="remd"))
     assert {side: plan.fields for side, plan in merged.writes.items()} == written

@@ -100,7 +100,11 @@ async def test_passes_that_release_0_11_0_has_finished_read_no_pair(tmp_path, mo
     async with memory_env(tmp_path) as env:
         # Release 0.11.0 has no such passes.
         later = dict.fromkeys(
-            ("upgrade.schedule_index", "upgrade.offered_slots", "upgrade.unlinked_requests"), "done"
+            (
+                *("upgrade.schedule_index", "upgrade.offered_slots", "upgrade.unlinked_requests"),
+                *("upgrade.other_zones", "upgrade.booked_schedules", "upgrade.document_people"),
+            ),
+            "done",
         )
         for name, value in (finished | later | {"lists.noted": "1"}).items():
             await env.database.write(partial(settings.set_setting, name=name, value=value))

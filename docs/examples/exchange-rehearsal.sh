@@ -7,7 +7,7 @@ field() { grep -o "\"$1\":[^,}]*" | head -1 | cut -d: -f2- | tr -d '"'; }
 citizen() { grep -m 1 '"trusted":true' people.json | field $1; }
 
 # Register with both systems. The [gate] section shortens the optional trials from weeks to minutes.
-medmost init live
+medmost init live --route exchange
 export MEDMOST_CONFIG=$PWD/live
 cat > answers.toml <<END
 environment = "stand"

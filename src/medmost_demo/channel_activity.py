@@ -1,19 +1,12 @@
-"""Simulated activity for the federal channels: bookings through the hub and a new request status."""
+"""Simulated activity on the federal route: bookings through the hub."""
 
-from datetime import datetime
 from typing import Any
-from uuid import uuid4
 
 import aiohttp
 import orjson
 
-from medmost.domain.values.moscow_time import MOSCOW
-
 Body = dict[str, Any]
 HEALTH_COLLECTIONS = ("visits", "results", "vaccinations")
-# statuses of a request
-_RECEIVED = 2
-_COMPLETED = 3
 
 
 async def export(system: aiohttp.ClientSession, collection: str) -> list[Body]:
@@ -51,21 +44,3 @@ async def move_visit(emias: aiohttp.ClientSession, visit: Body) -> None:
     times = {name: slot[name] for name in ("startTime", "endTime")}
     async with emias.post(f"/stand/act/visits/{visit['id']}:move", json=times) as response:
         response.raise_for_status()
-
-
-async def complete_requests(emias: aiohttp.ClientSession, policy_numbers: set[str]) -> int:
-    """Mark the open requests of these patients as completed in EMIAS. Return their number."""
-    now = datetime.now(MOSCOW).isoformat(timespec="seconds")
-    title = "Услуга оказана"
-    requests = [
-        request
-        for request in await export(emias, "requests")
-        if request.get("statusId") == _RECEIVED and request.get("policyNumber") in policy_numbers
-    ]
-    for request in requests:
-        entry = {"id": str(uuid4()), "statusId": _COMPLETED, "title": title, "at": now}
-        status = {"statusId": _COMPLETED, "statusName": title, "statusAt": now, "final": True}
-        body = request | status | {"history": [*request["history"], entry]}
-        async with emias.put(f"/stand/act/requests/{request['id']}", json=body) as response:
-            response.raise_for_status()
-    return len(requests)

@@ -20,6 +20,7 @@ _LABELS: Final = {
     "health": "Моё здоровье",
     "link": "Подключить ЕМИАС",
     "add_result": "Внести анализ",
+    "book": "Записаться к врачу",
 }
 """The tabs and buttons of the simulated systems, which are only in Russian."""
 
@@ -35,25 +36,15 @@ async def choose_showcase(
     """Return the adult with the fewest records on Gosuslugi and the most varied records in EMIAS.
 
     Citizens whose policy is only in EMIAS come first, because the portal's simulated activity never books a
-    visit for them. With `channels`, the citizen needs a final laboratory result that can be signed.
+    visit for them. With `channels`, an ordinary card comes first, because documents and bookings need it.
     """
     on_portal = await _count_records(portal_url, "Номер полиса")
     in_emias = await _count_records(emias_url, "policyNumber")
-    if channels:
-        async with aiohttp.ClientSession(emias_url) as emias:
-            results = await export(emias, "results")
-        signable = {
-            row.get("policyNumber")
-            for row in results
-            if (row.get("status"), row.get("type")) == ("FINAL", "LAB")
-        }
-        people = [
-            person for person in people if is_adult_user(person) and person["policy_number"] in signable
-        ] or people
+    usual_faults = [] if channels else ["policy-only-emias"]
 
     def rank(person: Body) -> tuple[int, bool, int, int]:
         records = in_emias[person["policy_number"]]
-        has_quirks = person["planted"] != ["policy-only-emias"]
+        has_quirks = person["planted"] != usual_faults
         return on_portal[person["policy_number"]].total(), has_quirks, -len(records), -records.total()
 
     return min(filter(is_adult_user, people), key=rank, default=None)
@@ -76,26 +67,53 @@ def credentials(citizen: Body) -> str:
 def link_suggestion(portal_url: str, citizen: Body, *, channels: bool = False) -> str:
     if channels:
         message = _(
-            "Link a policy at {portal_url}/cabinet as {credentials}. Signed results appear on the health "
-            "page, and “Records sent” explains each missing record."
+            "Link a policy in a citizen's Gosuslugi account.\n{address}\n{credentials}\n"
+            "Select «{link}», and give consent."
         )
-        return localized(message.format(portal_url=portal_url, credentials=credentials(citizen)))
-    message = _(
-        "Link a policy in a citizen's Gosuslugi account.\n{address}\n{credentials}\n"
-        "The page «{health}» is empty. On «{policies}», select «{link}» and give consent. Return to "
-        "«{health}»: it now shows the citizen's records from EMIAS."
+    else:
+        message = _(
+            "Link a policy in a citizen's Gosuslugi account.\n{address}\n{credentials}\n"
+            "The page «{health}» is empty. On «{policies}», select «{link}» and give consent. Return to "
+            "«{health}»: it now shows the citizen's records from EMIAS."
+        )
+    values = {"credentials": credentials(citizen), **_LABELS}
+    return localized(message.format(address=f"{portal_url}/cabinet", **values))
+
+
+async def federal_suggestions(console_url: str, portal_url: str, emias_url: str, citizen: Body) -> list[str]:
+    """Return the steps of the federal route that follow the link: a booking, a result and its signature."""
+    messages = (
+        _("Book a visit.\n{portal}\nSelect «{book}», a doctor and a time."),
+        _(
+            "Add a test result to the same citizen's card in EMIAS, which already shows the visit.\n{card}\n"
+            "{registrar}\nSelect «{add_result}», choose a test and enter a value."
+        ),
+        _(
+            "Sign the result as its doctor.\n{signing}\n{doctor}\nSelect “Sign”, and reload «{health}» to "
+            "see the document there. On the card, you can then correct or cancel the result, or move the "
+            "visit."
+        ),
     )
-    return localized(
-        message.format(address=f"{portal_url}/cabinet", credentials=credentials(citizen), **_LABELS)
-    )
+    values = {
+        "portal": f"{portal_url}/cabinet/health",
+        "card": await _card_address(emias_url, citizen),
+        "registrar": REGISTRAR,
+        "signing": _console_address(console_url, "/signing"),
+        "doctor": f"doctor / {PASSWORD}",
+    }
+    return [localized(message.format(**values, **_LABELS)) for message in messages]
+
+
+async def _card_address(emias_url: str, citizen: Body) -> str:
+    async with aiohttp.ClientSession(emias_url) as emias:
+        policies = await export(emias, "policies")
+    cards = [row["id"] for row in policies if row.get("policyNumber") == citizen["policy_number"]]
+    return f"{emias_url}/registry" + (f"/policies/{cards[0]}" if cards else "")
 
 
 async def change_suggestion(emias_url: str, citizen: Body) -> str:
     """Return the step in which the visitor changes a record of the linked citizen in the EMIAS registry."""
-    async with aiohttp.ClientSession(emias_url) as emias:
-        policies = await export(emias, "policies")
-    cards = [row["id"] for row in policies if row.get("policyNumber") == citizen["policy_number"]]
-    address = f"{emias_url}/registry" + (f"/policies/{cards[0]}" if cards else "")
+    address = await _card_address(emias_url, citizen)
     message = _(
         "Add a test result to the same citizen's card in EMIAS.\n{address}\n{credentials}\n"
         "Select «{add_result}», choose a test and enter a value. Reload «{health}» to see the result there."
@@ -136,6 +154,19 @@ def write_logins(
     path = folder / LOGINS_FILE
     path.write_text("\n".join(lines) + "\n", encoding="utf-8")
     return path
+
+
+def print_route(command: str, *, channels: bool) -> None:
+    """Say which route the demo shows. `command` is the command that started it."""
+    if channels:
+        text = _("This demo shows the federal route (REMD and FER), for which a clinic can apply today.")
+    else:
+        other = f"{command} ARGS=--channels" if command == "make demo" else f"{command} --channels"
+        text = _(
+            t"This demo shows the exchange route, a model of an API that no clinic can get today.\n"
+            t"For the federal route, run: {other}"
+        )
+    print_wrapped("", localized(text))
 
 
 def print_welcome(console_url: str, suggestions: list[str], logins: Path, command: str) -> None:

@@ -13,6 +13,11 @@ import tempfile
 import zipfile
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from cryptography.hazmat.primitives.asymmetric.ec import EllipticCurvePrivateKey
+    from cryptography.x509 import Certificate
 
 SNILS_OID = "1.2.643.100.3"  # приказ ФСБ от 27.12.2011 № 795
 VALID_BEFORE = timedelta(days=200)
@@ -56,12 +61,11 @@ def sign_gost(file: bytes, snils: str) -> bytes | None:
     return output
 
 
-def sign(file: bytes, snils: str) -> bytes:
-    """Sign with a temporary ECDSA key."""
+def new_token(snils: str) -> tuple[EllipticCurvePrivateKey, Certificate]:
+    """Return a new ECDSA key, and its self-signed certificate for a doctor."""
     from cryptography import x509
-    from cryptography.hazmat.primitives import hashes, serialization
+    from cryptography.hazmat.primitives import hashes
     from cryptography.hazmat.primitives.asymmetric import ec
-    from cryptography.hazmat.primitives.serialization import pkcs7
 
     key = ec.generate_private_key(ec.SECP256R1())
     attributes = [
@@ -75,7 +79,15 @@ def sign(file: bytes, snils: str) -> bytes:
     builder = x509.CertificateBuilder(
         name, name, key.public_key(), x509.random_serial_number(), not_before, not_after
     )
-    certificate = builder.sign(key, hashes.SHA256())
+    return key, builder.sign(key, hashes.SHA256())
+
+
+def sign(file: bytes, snils: str) -> bytes:
+    """Sign with a temporary ECDSA key."""
+    from cryptography.hazmat.primitives import hashes, serialization
+    from cryptography.hazmat.primitives.serialization import pkcs7
+
+    key, certificate = new_token(snils)
     signed = pkcs7.PKCS7SignatureBuilder().set_data(file).add_signer(certificate, key, hashes.SHA256())
     options = [pkcs7.PKCS7Options.DetachedSignature, pkcs7.PKCS7Options.Binary]
     return signed.sign(serialization.Encoding.DER, options)

@@ -5,8 +5,10 @@ import asyncio
 import logging
 import signal
 import sys
+import warnings
 from collections.abc import Callable
 from pathlib import Path
+from typing import Any
 
 from medmost_stand.added import CollectionErrors, load_collections
 from medmost_stand.gosuslugi.remd.official_rules import OfficialRules
@@ -38,94 +40,161 @@ def _int_in_range(least: int, most: int) -> Callable[[str], int]:
 
 
 def _parser() -> argparse.ArgumentParser:
-    parser = _Parser(
-        prog="medmost-stand", description="Испытательный стенд: Госуслуги и ЕМИАС с вымышленными людьми."
+    description = localized(
+        "Испытательный стенд: Госуслуги и ЕМИАС с вымышленными людьми.",
+        "A simulator of Gosuslugi and EMIAS with fictional people.",
     )
-    add = parser.add_argument
-    port = _int_in_range(0, 65535)
+    parser = _Parser(prog="medmost-stand", usage="%(prog)s [OPTIONS]", description=description)
+    for add_options in (_add_route, _add_addresses, _add_data, _add_behavior, _add_configuration):
+        add_options(parser)
+    return parser
+
+
+def _group(parser: argparse.ArgumentParser, russian: str, english: str) -> Callable[..., None]:
+    """Add a section to the help. Return a function that adds an option with its text in both languages."""
+    group = parser.add_argument_group(localized(russian, english))
+
+    def add(flag: str, russian: str, english: str, **options: Any) -> None:
+        default = " (%(default)s)" if "default" in options else ""
+        group.add_argument(flag, help=localized(russian, english) + default, **options)
+
+    return add
+
+
+def _add_route(parser: argparse.ArgumentParser) -> None:
+    add = _group(parser, "Маршрут", "Route")
     add(
         "--route",
+        "federal — репетиция федерального маршрута: КУ ФЭР, РЭМД и шлюз ЕСИА; exchange — маршрут обмена",
+        "federal rehearses the federal route: FER, REMD and a gateway; exchange is the exchange route",
         choices=("exchange", "federal"),
         default="exchange",
-        help="federal — репетиция запуска: КУ ФЭР, РЭМД и шлюз ЕСИА вместо API обмена (exchange)",
     )
     add(
         "--folder",
+        "куда --route federal пишет ответы для medmost access, справочники и согласие",
+        "where --route federal writes the answers for medmost access, the dictionaries and a consent",
         type=Path,
         default=Path("stand"),
         metavar="DIR",
-        help="куда --route federal пишет ответы для medmost access, справочники и согласие (stand)",
-    )
-    add("--gosuslugi-port", type=port, default=8801, help="порт Госуслуг, 0 — любой свободный (8801)")
-    add("--emias-port", type=port, default=8802, help="порт ЕМИАС, 0 — любой свободный (8802)")
-    add("--only", choices=("gosuslugi", "emias"), help="запустить только одну из систем")
-    add("--host", default="127.0.0.1", help="адрес, на котором слушать (127.0.0.1)")
-    add("--people", type=_int_in_range(10, 1_000_000), default=1000, help="число вымышленных жителей (1000)")
-    add("--seed", type=_int_in_range(-(2**63), 2**63), default=1, help="начальное значение генератора (1)")
-    add(
-        "--life",
-        type=lambda text: _number(text, 0, 1000, float),
-        default=0.0,
-        help="действий пользователей в секунду (0)",
-    )
-    add(
-        "--limit",
-        type=_int_in_range(1, 10**9),
-        default=60_000,
-        help="обращений к Госуслугам в минуту (60000)",
-    )
-    add(
-        "--token-life",
-        type=_int_in_range(1, 86_400),
-        default=3600,
-        help="срок действия токенов, секунд (3600)",
-    )
-    add("--state", type=Path, help="файл или папка, где стенд хранит состояние между запусками")
-    add("--collections", type=Path, metavar="DIR", help="папка с файлами дополнительных коллекций")
-    add(
-        "--ambiguous",
-        action="store_true",
-        help="сгенерировать полисы, которые в двух системах принадлежат разным пациентам",
-    )
-    add(
-        "--write-config", type=Path, metavar="DIR", help="записать готовую настройку medmost для этого стенда"
     )
     add(
         "--empty",
+        "не регистрировать системы, чтобы пройти подключение с самого начала",
+        "register no client, to rehearse the registration from the start",
         action="store_true",
-        help="не регистрировать системы, чтобы пройти подключение с самого начала",
     )
+
+
+def _add_addresses(parser: argparse.ArgumentParser) -> None:
+    add = _group(parser, "Адреса", "Addresses")
+    port: dict[str, Any] = {"type": _int_in_range(0, 65535), "metavar": "PORT"}
+    add("--gosuslugi-port", "порт Госуслуг; 0 — любой", "Gosuslugi's port; 0 is any", default=8801, **port)
+    add("--emias-port", "порт ЕМИАС; 0 — любой", "EMIAS' port; 0 is any", default=8802, **port)
+    add("--host", "адрес, на котором слушать", "the address to listen on", default="127.0.0.1")
+    add("--only", "запустить только одну из систем", "run only one system", choices=("gosuslugi", "emias"))
     add(
-        "--legacy-rsa",
+        "--console-url",
+        "адрес веб-консоли medmost",
+        "the address of medmost's web console",
+        default="http://127.0.0.1:8800",
+        metavar="URL",
+    )
+
+
+def _add_data(parser: argparse.ArgumentParser) -> None:
+    add = _group(parser, "Данные", "Data")
+    people, seed = _int_in_range(10, 1_000_000), _int_in_range(-(2**63), 2**63)
+    add("--people", "число вымышленных жителей", "the number of fictional people", type=people, default=1000)
+    add("--seed", "начальное значение генератора", "the generator's seed", type=seed, default=1)
+    add(
+        "--few-faults",
+        "оставить в данных лишь несколько ошибок разного рода",
+        "leave only a few varied faults in the data",
         action="store_true",
-        help="принимать запросы к ЕСИА, подписанные RSA, как до перехода на ГОСТ",
     )
     add(
         "--untidy",
+        "ЕМИАС хранит и принимает неаккуратные данные: заглушки, пропуски, поздние явки",
+        "EMIAS stores and accepts untidy data: placeholders, gaps and late arrivals",
         action="store_true",
-        help="ЕМИАС хранит и принимает неаккуратные данные: заглушки, пропуски, поздние явки",
     )
-    add("--few-faults", action="store_true", help="оставить в данных лишь несколько ошибок разного рода")
-    add("--hub", action="store_true", help="портал записывает к врачу через КУ ФЭР: спрашивает medmost")
     add(
-        "--documents",
+        "--ambiguous",
+        "сгенерировать полисы, которые в двух системах принадлежат разным пациентам",
+        "generate policies that belong to different patients in the two systems",
         action="store_true",
-        help="настроить medmost так, чтобы анализы и прививки шли документами через РЭМД стенда",
+    )
+    add(
+        "--collections",
+        "папка с файлами дополнительных коллекций",
+        "a directory with the files of additional collections",
+        type=Path,
+        metavar="DIR",
+    )
+    add(
+        "--state",
+        "файл или папка, где стенд хранит состояние между запусками",
+        "a file or directory that keeps the state between runs",
+        type=Path,
+    )
+
+
+def _add_behavior(parser: argparse.ArgumentParser) -> None:
+    add = _group(parser, "Поведение систем", "The systems' behavior")
+    add(
+        "--life",
+        "действий пользователей в секунду",
+        "users' actions per second",
+        type=lambda text: _number(text, 0, 1000, float),
+        default=0.0,
+    )
+    add(
+        "--limit",
+        "обращений к Госуслугам в минуту",
+        "requests per minute that Gosuslugi allows",
+        type=_int_in_range(1, 10**9),
+        default=60_000,
+    )
+    add(
+        "--token-life",
+        "срок действия токенов",
+        "the lifetime of tokens",
+        type=_int_in_range(1, 86_400),
+        default=3600,
+        metavar="SECONDS",
+    )
+    add(
+        "--legacy-rsa",
+        "принимать запросы к ЕСИА, подписанные RSA вместо ГОСТ",
+        "accept requests to ESIA that are signed with RSA instead of GOST",
+        action="store_true",
     )
     add(
         "--semd-rules",
+        "папка с XSD и Schematron министерства: РЭМД стенда проверит по ним документы",
+        "a directory with the ministry's XSD and Schematron, against which REMD validates documents",
         type=Path,
         metavar="DIR",
-        help="папка с XSD и Schematron министерства: РЭМД стенда проверит по ним документы",
     )
+
+
+def _add_configuration(parser: argparse.ArgumentParser) -> None:
+    add = _group(parser, "Готовая настройка для маршрута обмена", "A ready configuration, exchange route")
     add(
-        "--events",
-        action="store_true",
-        help="настроить medmost так, чтобы статусы заявлений шли событиями через СМЭВ 3 стенда",
+        "--write-config",
+        "записать готовую настройку medmost для этого стенда",
+        "write a configuration of medmost for this simulator",
+        type=Path,
+        metavar="DIR",
     )
-    add("--ferzl", action="store_true", help="настроить medmost так, чтобы он сверял полисы с ФЕРЗЛ стенда")
-    add("--console-url", default="http://127.0.0.1:8800", help="адрес веб-консоли medmost")
-    return parser
+    for flag, russian, english in (
+        ("--hub", "записывать к врачу через КУ ФЭР", "book visits through FER"),
+        ("--documents", "передавать анализы и прививки через РЭМД", "send results and vaccinations to REMD"),
+        ("--events", "передавать статусы заявлений через СМЭВ 3", "send requests' statuses through SMEV 3"),
+        ("--ferzl", "сверять полисы с ФЕРЗЛ", "verify policies with FERZL"),
+    ):
+        add(flag, russian, english, action="store_true")
 
 
 def settings_of(arguments: list[str]) -> SimulatorSettings:
@@ -195,6 +264,8 @@ async def serve(settings: SimulatorSettings) -> None:
 def main() -> None:
     """Run the command. Exit with 0 after shutdown, 1 if startup fails, or 2 on a usage error."""
     settings = settings_of(sys.argv[1:])
+    # cryptography counts a name's bytes, so it warns of a Russian name with more than 32 letters.
+    warnings.filterwarnings("ignore", "Attribute's length must be")
     logging.basicConfig(level=logging.WARNING, format="%(levelname)s %(name)s %(message)s")
     try:
         asyncio.run(serve(settings))

@@ -1,90 +1,34 @@
 """A visitor follows the demo's three printed steps. `make pictures` also takes the manual's pictures."""
 
 import base64
-import os
 import re
-import signal
-from collections.abc import AsyncIterator
-from contextlib import aclosing, asynccontextmanager
+from contextlib import aclosing
 from pathlib import Path
-from typing import NamedTuple
 
-import aiohttp
 from playwright.async_api import Page, Route, expect
-from tools.ports import free_port
 from yarl import URL
 
 from browser.chromium import MARKS, MonitoredBrowser, save_screenshot, save_translated_screenshots
+from browser.demo_visitor import (
+    DESKTOP,
+    TAKES_PICTURES,
+    TIMEOUT_SECONDS,
+    Step,
+    add_result,
+    interrupt,
+    printed_steps,
+    reload_until,
+    running_demo,
+)
 from support.browser_screens import PHONE, enter_esia
-from support.e2e.processes import SYSTEMS, Process, Systems, run_operation, try_operation, until
+from support.e2e.processes import Systems, run_operation, try_operation, until
 
 pytestmark = MARKS
-TAKES_PICTURES = bool(os.environ.get("MEDMOST_PICTURES"))
-TIMEOUT_SECONDS = 240
-DESKTOP = {"width": 1280, "height": 900}
 HALF = {"width": 620, "height": 524}
 CAPTIONS = {
     "en": ("The clinic enters a result in EMIAS…", "…and the citizen sees it on Gosuslugi"),
     "ru": ("Клиника вносит анализ в ЕМИАС…", "…и гражданин видит его на Госуслугах"),
 }
-
-
-class Step(NamedTuple):
-    address: str
-    login: str
-    password: str
-    labels: list[str]  # the tabs and buttons that the text quotes
-
-
-def printed_steps(output: str) -> list[Step]:
-    steps = []
-    for text in re.split(r"(?m)^  \d\. ", output)[1:]:
-        (address,) = re.findall(r"http://\S+", text)
-        ((login, password),) = re.findall(r"(\S+) / (\S+)", text)
-        steps.append(Step(address, login, password, re.findall("«(.+?)»", " ".join(text.split()))))
-    return steps
-
-
-@asynccontextmanager
-async def running_demo(directory: Path) -> AsyncIterator[tuple[Process, Systems]]:
-    ports = [free_port() for _ in range(3)]
-    environ = {"DEMO_PORTS": ",".join(map(str, ports)), "MEDMOST_LANG": "ru", "PYTHONUNBUFFERED": "1"}
-    arguments = ["medmost.cli.start", "demo", "--life", "0", "--folder", str(directory / "demo")]
-    arguments += [] if TAKES_PICTURES else ["--people", "20"]
-    demo = Process("demo", arguments, directory / "demo.log", os.environ | environ)
-    console, *urls = (f"http://127.0.0.1:{port}" for port in ports)
-
-    async def has_started() -> bool:
-        assert demo.running, demo.tail()
-        return "Ctrl-C" in demo.log.read_text()
-
-    await demo.start()
-    try:
-        await until(has_started, "the start screen", TIMEOUT_SECONDS)
-        async with aiohttp.ClientSession() as session:
-            yield (
-                demo,
-                Systems(directory / "demo", dict(zip(SYSTEMS, urls, strict=True)), console, {}, session),
-            )
-    finally:
-        await interrupt(demo)
-
-
-async def interrupt(demo: Process) -> None:
-    async def has_exited() -> bool:
-        return not demo.running
-
-    if demo.running:
-        os.kill(demo.pid, signal.SIGINT)
-    await until(has_exited, "the demo to stop", TIMEOUT_SECONDS)
-
-
-async def reload_until(page: Page, text: str) -> None:
-    async def is_shown() -> bool:
-        await page.reload()
-        return text in await page.locator("main").inner_text()
-
-    await until(is_shown, text, TIMEOUT_SECONDS)
 
 
 async def link_policy(page: Page, step: Step) -> None:
@@ -107,23 +51,6 @@ async def link_policy(page: Page, step: Step) -> None:
     await page.get_by_role("link", name="Перейти на Госуслуги").click()
     await page.get_by_role("link", name=health).first.click()
     await reload_until(page, "Показатель")
-
-
-async def add_result(page: Page, step: Step) -> str:
-    """Add a result to the printed card, and return the patient's policy number."""
-    await page.goto(step.address)
-    await page.get_by_label("Логин").fill(step.login)
-    await page.get_by_label("Пароль").fill(step.password)
-    await page.get_by_role("button", name="Войти").click()
-    number = await page.locator("dd").first.inner_text()
-    await save_screenshot(page, "stand-registry")
-    await page.get_by_role("link", name=step.labels[0]).click()
-    await page.get_by_role("button", name="Дальше").click()
-    await page.locator("input[name^=value-]").first.fill("137,25")
-    await save_screenshot(page, "stand-result")
-    await page.get_by_role("button", name="Внести").click()
-    await expect(page.get_by_role("status")).to_contain_text("Внесено")
-    return number
 
 
 async def sign_in(page: Page, step: Step) -> None:
@@ -167,7 +94,7 @@ async def test_visitor_follows_the_three_steps(tmp_path: Path, browser: Monitore
         await link_policy(citizen, link)
 
         registrar = await browser.page(viewport={"width": 1100, "height": 800})
-        number = await add_result(registrar, change)
+        number = await add_result(registrar, change, takes_pictures=True)
         await reload_until(citizen, "137,25")
 
         async def is_idle() -> bool:

@@ -14,7 +14,7 @@ def demo(
     *,
     once: Annotated[bool, typer.Option("--once", help="synchronize once, print a summary and exit")] = False,
     channels: Annotated[
-        bool, typer.Option("--channels", help="enable the REMD, KU FER, FERZL and SMEV 3 channels")
+        bool, typer.Option("--channels", help="show the federal route instead of the exchange route")
     ] = False,
     people: Annotated[
         int | None, typer.Option(help="number of patients (default: 200, or 30 with --channels)")

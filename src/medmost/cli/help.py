@@ -10,7 +10,7 @@ from typing import Any, Final
 import typer
 
 from medmost.cli.arguments import HELP_OPTIONS
-from medmost.cli.command_names import SECTIONS
+from medmost.cli.command_names import EXAMPLES, SECTIONS
 from medmost.terminal.output import lang
 from medmost.translation import Domain
 
@@ -34,6 +34,9 @@ def prepare_help(root: Any) -> None:
     for section in SECTIONS:
         for name in section.commands:
             root.commands[name].rich_help_panel = _translated(section.title, lang())
+    for name, arguments in EXAMPLES.items():
+        summary = root.commands[name].help.partition("\n")[0]
+        root.commands[name].short_help = f"\b\n{summary}\n  medmost {arguments}"  # \b keeps the line break
     _format_flags(root)
 
 

@@ -67,27 +67,24 @@ async def test_showcase_citizen_sees_records_only_after_linking(tmp_path: Path) 
 
 
 @pytest.mark.release
-async def test_channels_demo_shows_only_what_the_channels_deliver(tmp_path: Path) -> None:
-    ports = [free_port() for _ in range(3)]
-    environ = os.environ | {"DEMO_PORTS": ",".join(map(str, ports)), "PYTHONUNBUFFERED": "1"}
-    arguments = ["demo", "--channels", "--life", "0", "--folder", str(tmp_path / "demo")]
+async def test_federal_demo_registers_documents_and_books_once(tmp_path: Path) -> None:
+    ports = ",".join(str(free_port()) for _ in range(3))
+    environ = os.environ | {"DEMO_PORTS": ports, "MEDMOST_LANG": "en", "PYTHONUNBUFFERED": "1"}
+    arguments = ["demo", "--channels", "--once", "--folder", str(tmp_path / "demo")]
     demo = Process("demo", ["medmost.cli.start", *arguments], tmp_path / "demo.log", environ)
 
-    async def first_citizen() -> list[str]:
-        assert demo.running, demo.tail()
-        return re.findall(r"moskvich\d+", demo.log.read_text())[:1]
+    async def has_exited() -> bool:
+        return not demo.running
 
     await demo.start()
     try:
-        (showcase,) = await until(first_citizen, "the start screen", STARTUP_TIMEOUT_SECONDS)
-        health = await portal_page(ports[1], showcase, "/cabinet/health")
-        assert [text for text in EMPTY_SECTIONS if text not in health] == []
-        await link_policy(ports[0], ports[1], showcase)
-        health = await portal_page(ports[1], showcase, "/cabinet/health", containing="Медицинские документы")
-        assert "Записей нет. Медицинские документы" in health
-        assert "Прививок нет." in health
+        await until(has_exited, "the summary", 2 * STARTUP_TIMEOUT_SECONDS)
     finally:
         await demo.stop()
+    output = demo.log.read_text()
+    assert demo.code == 0, output
+    assert re.search(r"documents registered: [1-9]", output)
+    assert "visits booked: 3, moved: 1, canceled: 1" in output
 
 
 async def link_policy(console_port: int, portal_port: int, login: str) -> None:

@@ -84,7 +84,7 @@ PREPARATIONS = {
     # A colleague approves the last proposal of these two pages, which restores the installation.
     "clinics": "trap 'USER=second medmost clinics connect others' EXIT",
     "trials": "trap 'USER=second medmost stage approve visit' EXIT",
-    "installation": "medmost init unregistered --route federal; export MEDMOST_CONFIG=$PWD/unregistered",
+    "installation": "medmost init unregistered; export MEDMOST_CONFIG=$PWD/unregistered",
     "change-mapping": "mkdir kinds-new; cat > kinds-new/policy.yaml <<END\n"
     + re.findall(r"```yaml\n(.*?)```", read_guide("change-mapping"), re.DOTALL)[0]
     + "END",
@@ -109,7 +109,7 @@ def test_going_live_takes_at_most_20_commands_and_two_edits(lang: str, *, rest: 
     names = [command.split()[1] for command in commands]
     assert len(commands) <= 20
     assert names[:2] == (["system", "init"] if rest else ["init", "access"])
-    assert "--route federal" in commands[names.index("init")]
+    assert "--route" not in commands[names.index("init")]
     assert names.index("access") < names.index("backup") < names.index("stage") < names.index("audit")
     assert names.index("link") < names.index("check")  # only a linked patient's documents are checked
     assert text.index("systemctl enable --now medmost") < text.index("medmost backup")

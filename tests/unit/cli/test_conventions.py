@@ -1,6 +1,7 @@
 """Tests for global options, aliases, suggestions, shell completion and the choice of language."""
 
 import os
+import re
 import subprocess
 import sys
 from collections.abc import Callable, Iterator
@@ -14,9 +15,10 @@ import typer
 
 from medmost import __version__
 from medmost.cli.arguments import scan
-from medmost.cli.command_names import ALIASES, SECTIONS
+from medmost.cli.command_names import ALIASES, EXAMPLES, SECTIONS
 from medmost.cli.main import app, main
 from medmost.terminal.output import LOCALE_VARIABLES, lang
+from support.e2e.guides import walk_commands
 
 ROOT_COMMAND = typer.main.get_command(app)
 Run = Callable[..., tuple[int, str]]
@@ -109,6 +111,18 @@ def test_help_is_grouped_and_shows_one_name_per_command() -> None:
     assert positions == sorted(positions)
     assert ("safety-stops" in output, "brakes" in output) == (True, False)
     assert "<bool>" not in output
+
+
+def test_help_shows_the_commands_of_going_live_in_the_order_of_the_guides(run: Run) -> None:
+    examples = re.findall(r"^│ +medmost (\w+.*?) *│$", medmost("-h", LC_ALL="en_US.UTF-8"), re.MULTILINE)
+    assert examples == list(EXAMPLES.values())
+    guides = [command for command in walk_commands("en", rest=False) if "--dry-run" not in command]
+    names = list(dict.fromkeys(command.split()[1] for command in guides))
+    assert [name for name in names if name in EXAMPLES] == [
+        name for name in EXAMPLES if name not in ("demo", "run")
+    ]
+    for example in examples:
+        assert run(*example.split(), "--help")[0] == 0, example
 
 
 def test_bash_completes_commands_and_options() -> None:

@@ -224,7 +224,7 @@ def test_error_reference_cites_troubleshooting_sections_by_their_titles(lang: st
 
 def test_every_screenshot_is_taken_by_a_browser_test() -> None:
     """Check that `make pictures` regenerates every screenshot and that each language uses its own."""
-    tests = "".join(path.read_text(encoding="utf-8") for path in (ROOT / "tests/browser").glob("test_*.py"))
+    tests = "".join(path.read_text(encoding="utf-8") for path in (ROOT / "tests/browser").glob("*.py"))
     screenshots = set(re.findall(r'await save_screenshot\(\w+, "([^"]+)"\)', tests))
     translated = re.findall(r'await save_translated_screenshots\(\w+, "([^"]+)"', tests)
     expected = {lang: screenshots | {f"{name}.{lang}" for name in translated} for lang in LANGUAGES}

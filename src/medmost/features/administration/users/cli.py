@@ -39,7 +39,14 @@ OrganizationOption = Annotated[
     str,
     typer.Option("--organization", help="OID of the clinic whose lists a clerk can see, or all"),
 ]
-RoleOption = Annotated[str | None, typer.Option("--role", help=", ".join(Role))]
+RoleOption = Annotated[
+    str | None,
+    typer.Option(
+        "--role",
+        help="admin (users and stages), doctor (signs), operator (tasks), senior (also approves), "
+        "link-officer (consents), clerk (double entry), security and auditor (the journal), viewer (reads)",
+    ),
+]
 
 
 @app.command("add")

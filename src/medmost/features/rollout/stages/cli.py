@@ -55,7 +55,13 @@ def stage_show(config: Config = None, json: Json = False) -> None:
 @app.command("set")
 def stage_set(
     kind: KindsArgument,
-    stage: Annotated[str, typer.Argument(help="new stage, such as shadow or full")],
+    stage: Annotated[
+        str,
+        typer.Argument(
+            help="stopped, observe (reads), shadow or double-entry (trials), roll-out:1, 5, 25 or 100 "
+            "(percent of patients), or full"
+        ),
+    ],
     config: Config = None,
     json: Json = False,
 ) -> None:

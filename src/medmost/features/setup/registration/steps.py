@@ -186,7 +186,7 @@ def _gosuslugi_steps(installation: Installation) -> list[AccessStep]:
             _("Gosuslugi's API key"),
             _(
                 "create an API key in the developer portal; it is displayed only once. If you cannot get "
-                "one, use REMD and FER: run medmost init --route federal in a new directory, or give every "
+                "one, use REMD and FER: run medmost init in a new directory, or give every "
                 "data type a channel under gosuslugi.channels"
             ),
             "gosuslugi.api_key",

@@ -41,11 +41,16 @@ async def choose_showcase(
     on_portal = await _count_records(portal_url, "Номер полиса")
     in_emias = await _count_records(emias_url, "policyNumber")
     usual_faults = [] if channels else ["policy-only-emias"]
+    async with aiohttp.ClientSession(emias_url) as emias:
+        visits = await export(emias, "visits") if channels else []
+    # FER would reject a second visit to the same position.
+    booked = {visit.get("policyNumber") for visit in visits if visit.get("status") == "BOOKED"}
 
-    def rank(person: Body) -> tuple[int, bool, int, int]:
-        records = in_emias[person["policy_number"]]
+    def rank(person: Body) -> tuple[int, bool, bool, int, int]:
+        number = person["policy_number"]
+        records = in_emias[number]
         has_quirks = person["planted"] != usual_faults
-        return on_portal[person["policy_number"]].total(), has_quirks, -len(records), -records.total()
+        return on_portal[number].total(), has_quirks, number in booked, -len(records), -records.total()
 
     return min(filter(is_adult_user, people), key=rank, default=None)
 

@@ -1,4 +1,4 @@
-"""Follow *Going live*, "Federal channels only", from `init` to a citizen who books and reads a blood count.
+"""Follow *Going live* on the federal route, from `init` to a citizen who books and reads a blood count.
 
 This drill runs real commands against the simulator, because the citizen uses its portal. The dictionaries are
 the official ones, and the simulated REMD validates documents by the ministry's rules.

@@ -1,6 +1,6 @@
 """Follow *Monitoring and alerts*, "Lasting failures": each route is down, denies access or never answers.
 
-The federal routes use the settings of *Going live*, "Federal channels only".
+The federal routes use the settings of *Going live*.
 """
 
 import asyncio
@@ -336,7 +336,7 @@ def test_federal_channels_need_no_exchange_api(tmp_path):
             code, response = await site.operate(command)
             assert code == 0, response
         view = (await site.signs()).overview
-        assert view.systems[0].connection.state == "Federal channels only"
+        assert view.systems[0].connection.state == "Federal route"
         assert [(channel.name, channel.works) for channel in view.channels] == [("REMD", True), ("FER", True)]
 
     with FailingSite.create(tmp_path, services=federal_only()) as site:

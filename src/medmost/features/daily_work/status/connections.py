@@ -39,7 +39,7 @@ def system_connection(status: Status, side: str, lang: Lang) -> Connection:
         failure = Label("Access denied", context="connection")
     elif fails_writes:
         failure = Label("Writes are failing")
-    normal = Label("Connected") if system.in_use else Label("Federal channels only")
+    normal = Label("Connected") if system.in_use else Label("Federal route")
     return Connection(side, system_name(side, lang), (failure or normal).text(lang), failure is None)
 
 

@@ -1,4 +1,4 @@
-"""The ordered list of upgrade steps. See "Add an upgrade step" in CONTRIBUTING.md."""
+"""The ordered list of upgrade steps. See "Add an upgrade step" in docs/dev/recipes.md."""
 
 from collections.abc import Callable
 from dataclasses import dataclass

@@ -142,35 +142,28 @@ SETTINGS_ROWS: dict[tuple[str, str], dict[str, float]] = {
 """The assumptions of deploy/sizing.py that correspond to the settings in city.md."""
 HEADLINE = (
     (
-        "A generated city of {people} people, with {pairs} record pairs per person, migrates in {minutes} "
-        "minutes on PostgreSQL, if the systems impose no rate limit. The estimate for Moscow's 13 million "
-        "people assumes three years of history, or {moscow_pairs} pairs per person. It is {hours} hours and "
-        "{terabytes} TB with the default settings, and [tuning](docs/en/city.md#settings) reduces both."
+        "On the federal route, two cores confirm {bookings} bookings a second (measured on {booked_on}), and "
+        "register {documents} documents a second ({registered_on})."
     ),
     (
-        "Миграция сгенерированного города на {people} жителей (пар записей на человека: {pairs}) занимает в "
-        "PostgreSQL {minutes} мин, если системы не ограничивают число запросов. Расчёт для Москвы с "
-        "13 миллионами жителей исходит из истории за три года (пар на человека: {moscow_pairs}). Он даёт "
-        "{hours} ч и {terabytes} ТБ при настройках по умолчанию, а [настройка](docs/ru/city.md#настройки) "
-        "сокращает и время, и объём."
+        "На федеральном маршруте два ядра подтверждают {bookings} записи к врачу в секунду (замер "
+        "{booked_on}) и регистрируют {documents} документа в секунду ({registered_on})."
     ),
 )
 
 
 def headline(lang: str) -> str:
-    """Return the README's summary. Its time covers the same steps as the estimate."""
-    results = _results("city")
-    moscow = _estimate(MOSCOW, {})
-    seconds = sum(results[step]["seconds"] for step in ("policies", "link_import", "migration"))
-    values = {
-        "people": results["policies"]["records"],
-        "pairs": round(results["migration"]["pairs"] / results["policies"]["records"]),
-        "moscow_pairs": round(moscow["pairs, millions"] * 1e6 / MOSCOW),
-        "minutes": round(seconds / 60),
-        "hours": moscow[MIGRATION_HOURS],
-        "terabytes": round(moscow[DATABASE_GB] / 1000, 1),
+    """Return the README's rates, each with the date of its measurement."""
+    bookings, documents = _results("bookings"), _results("documents")
+    rates = {
+        "bookings": bookings["maximum"]["per_second"],
+        "documents": documents["current"]["large"]["per_second"],
     }
-    return _text(HEADLINE, lang).format_map({name: _number(value, lang) for name, value in values.items()})
+    return _text(HEADLINE, lang).format(
+        booked_on=bookings["machine"]["date"],
+        registered_on=documents["machine"]["date"],
+        **{name: format_decimal(rate, format="0.0", locale=lang) for name, rate in rates.items()},
+    )
 
 
 def sizing(lang: str) -> str:

@@ -108,7 +108,10 @@ def try_mappings(overlay: Path | KindFolders | None = None) -> tuple[dict[str, K
 
 @cache
 def _load_builtin(path: Path) -> tuple[KindMapping, YamlSource]:
-    return _load(path, list(BUILTIN_KINDS), load_crosswalks(), ())
+    return _load(path, list(BUILTIN_KINDS), _builtin_crosswalks(), ())
+
+
+_builtin_crosswalks = cache(load_crosswalks)
 
 
 def _duplicate_file_error(path: Path) -> Fatal:

@@ -16,7 +16,8 @@ from medmost.features.rollout.mappings import diff_cli
 from medmost.features.rollout.mappings.schemas import DriftReport
 from medmost.features.setup.checks.cli import print_findings
 from medmost.features.setup.checks.schemas import CheckedSystems, CheckFinding
-from medmost.terminal.output import print_error
+from medmost.terminal import formatting
+from medmost.terminal.output import out, print_error
 from support.responses import response
 
 COUNTS = ("pairs", "level", "behind", *show.REVIEW_STATES, *show.EXCLUDED_STATES)
@@ -70,3 +71,17 @@ def test_piped_tables_are_not_truncated(
     printed = capsys.readouterr().out
     assert printed.count("1234567890") == len(COUNTS) - len(show.EXCLUDED_STATES)
     assert "a_kind_with_a_long_name" in printed
+
+
+@pytest.mark.parametrize("text", [*TEXTS, "", "Зои\u0306", "漢", "two\nlines", "a\tb", "\a"])
+def test_long_table_is_piped_like_a_short_one(text: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    rows = formatting.table("name", "number")
+    rows.add_row(text, "1")
+    rows.add_row("Иванова", "")
+    printed = []
+    for limit in (2, 1):
+        monkeypatch.setattr(formatting, "MAX_WRAPPED_ROWS", limit)
+        with out.capture() as capture:
+            out.print(rows)
+        printed.append(capture.get())
+    assert printed[0] == printed[1] != ""

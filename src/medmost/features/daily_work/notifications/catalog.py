@@ -21,7 +21,7 @@ NOTIFICATIONS: Final = {
         NotificationText("an audit has found differences, {kind}"),
         NotificationText(
             "{since}: an audit found previously undetected differences between the systems ({code}).\n"
-            "What to do: open Tasks in the console, review the findings and select Repair. "
+            "What to do: open Tasks in the console, and select “Review and repair”. "
             "On the command line, `medmost runs list audit` shows the audit, `medmost runs show audit ID` "
             "shows each record and its planned repair, and `medmost audit --repair` fixes them."
         ),

@@ -135,7 +135,9 @@ async def test_doctor_without_an_account_is_counted_before_going_live(tmp_path):
         env.emias.put("result", documents.record("result", document_id="LAB-1"))
         await documents.deliver(env)
         assert await documents.waiting(env) == []
-        assert (await check_sending(app))[-1].en.endswith(": 1")
+        doctors = (await check_sending(app))[-1]
+        assert doctors.en.endswith(": 1")
+        assert doctors.todo_en.startswith("run medmost user add")  # `documents list` is still empty
 
         await env.database.write(lambda tx: stages.set_stage(tx, "result", "full"))
         await documents.restart(env, tmp_path, remd=Register().at(tmp_path))

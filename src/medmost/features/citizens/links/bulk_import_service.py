@@ -480,7 +480,7 @@ def _read(app: App, rows: list[dict[str, Any]], before: int) -> tuple[list[Conse
 async def _withdrawn_by_account(
     app: App, valid: dict[int, ConsentRow], rows: Sequence[dict[str, Any]]
 ) -> dict[int, Refused]:
-    """Reject the rows whose account withdrew under another policy number, unless that is a relative's."""
+    """Reject the rows whose account withdrew under another policy number, unless that is another person's."""
 
     async def birth_date(number: str) -> str | None:
         if known := await app.database.read(lambda tx: known_policies(tx, app, [number])):
@@ -494,12 +494,10 @@ async def _withdrawn_by_account(
         return policy.get("birth_date") if policy else None
 
     rejected = {}
-    now = app.context.clock.now()
     for position, row in valid.items():
         for line, number in rows[position - 1].get("account_withdrawn_in") or ():
             dates = {await birth_date(number), await birth_date(row.link_request.policy_number)}
-            has_child = any(is_minor(born, now, app.context.ages) for born in dates)
-            if None in dates or len(dates) == 1 or not has_child:
+            if None in dates or len(dates) == 1:
                 rejected[position] = withdrawn_in_line(line)
     return rejected
 

@@ -46,21 +46,29 @@ def _erasure_mark(cipher: Cipher, patient: bytes) -> str:
     return _mark(cipher.stable_index(patient), "erased")
 
 
-def _marks(cipher: Cipher, paper: Paper, key: str = "") -> list[str]:
-    """Return the marks of the patient's document with this key or, without a key, those of the patient."""
-    account = cipher.blind("account", paper.account)
-    policy = links.patient_index(cipher, paper.policy_number)
-    indexes = (account, policy) if paper.account else (policy,)
-    marks = [_mark(cipher.stable_index(index), f"{paper.birth_date} {key}") for index in indexes]
-    return (
-        marks if paper.is_childs or not paper.account else [*marks, _mark(cipher.stable_index(account), key)]
-    )
+def _marks(cipher: Cipher, paper: Paper, key: str = "", *, to_store: bool = False) -> list[str]:
+    """Return the marks of the patient's document with this key or, without a key, those of the patient.
+
+    The marks without a birth date outlast its correction. An account that an officer has typed may be a
+    stranger's, so it is stored only with the birth date or the policy.
+    """
+    account = cipher.stable_index(cipher.blind("account", paper.account))
+    policy = cipher.stable_index(links.patient_index(cipher, paper.policy_number))
+    secrets = (account, policy) if paper.account else (policy,)
+    marks = [_mark(secret, f"{paper.birth_date} {key}") for secret in secrets]
+    if to_store or not paper.account:
+        marks.append(_mark(policy, f"any account {key}"))
+    if paper.account and not paper.is_childs:
+        marks.append(_mark(policy, f"account {paper.account} {key}"))
+        if not to_store or paper.consent.get("by") == "esia":
+            marks.append(_mark(account, key))
+    return marks
 
 
 def paper_marks(cipher: Cipher, paper: Paper) -> set[str]:
     """Return the marks which record that this paper has been presented."""
     keys = {paper_key(paper.consent), paper_key(paper.consent, with_dates=False)} - {""}
-    return {mark for key in keys for mark in _marks(cipher, paper, key)}
+    return {mark for key in keys for mark in _marks(cipher, paper, key, to_store=True)}
 
 
 def link_marks(cipher: Cipher, link: StoredLink) -> set[str]:
@@ -68,7 +76,7 @@ def link_marks(cipher: Cipher, link: StoredLink) -> set[str]:
     marks = set[str]()
     for number in (link.policy_number, *link.previous_numbers):
         paper = Paper.of(link)._replace(policy_number=number)
-        marks.update(_marks(cipher, paper))
+        marks.update(_marks(cipher, paper, to_store=True))
         consent: object = link.consent
         while isinstance(consent, dict):
             marks |= paper_marks(cipher, paper._replace(consent=consent))

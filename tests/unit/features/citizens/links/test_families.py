@@ -120,7 +120,7 @@ async def test_withdrawal_of_one_family_member_leaves_the_others(clinic: Clinic,
     file.write_text("oid,policy_number,consent\n" + "".join(f"1,{n},{text}\n" for n, text in lines), "utf-8")
     consents = read_consents(file)
     result = await run_import(clinic, *map(consents.withdrawals.apply, consents.rows))
-    assert (len(result.linked), [item.row for item in result.refused]) == (1, [2, 3, 4])
+    assert (len(result.linked), [item.row for item in result.refused]) == (2, [2, 4])
 
 
 @pytest.mark.parametrize(

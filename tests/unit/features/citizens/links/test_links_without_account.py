@@ -126,6 +126,26 @@ async def test_mistyped_account_neither_blocks_its_owner_nor_shows_a_stranger(cl
     assert await active(clinic) == [FIRST]
 
 
+@pytest.mark.parametrize("is_one_list", [False, True])
+async def test_strangers_withdrawal_does_not_block_the_owner_of_a_mistyped_account(clinic, is_one_list):
+    await run_import(clinic, row(SECOND, "1"))
+    rows = [row(SECOND, "1", withdrawn_on="17.11.2026"), row(FIRST, "1", "№ 2", signed_on="01.11.2026")]
+    for part in [rows] if is_one_list else [rows[:1], rows[1:]]:
+        await run_import(clinic, *part)
+    assert await active(clinic) == [FIRST]
+
+
+@pytest.mark.parametrize("oid", ["", "1"])
+async def test_withdrawal_outlasts_a_corrected_birth_date(clinic, oid):
+    await run_import(clinic, row(FIRST, oid))
+    await citizen_pages(clinic.env).withdraw(session_of(clinic.env, FIRST, "1"), 0)
+    corrected = document("policy", Side.EMIAS, policy_number=FIRST, **ANNA | {"birth_date": "1981-02-03"})
+    clinic.env.emias.edit("policy", clinic.env.emias.refs("policy")[0], **corrected)
+    await clinic.env.synchronize()
+    result = await run_import(clinic, row(FIRST, oid, birth_date="03.02.1981"))
+    assert [item.code for item in result.refused] == ["MM-LINK-WITHDRAWN"]
+
+
 async def test_two_rows_with_one_account_are_both_linked(clinic):
     assert len((await run_import(clinic, row(SECOND, "1"), row(FIRST, "1"))).linked) == 2
     assert await linked(clinic, session_of(clinic.env, FIRST, "1")) == [FIRST]

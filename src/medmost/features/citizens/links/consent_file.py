@@ -72,6 +72,7 @@ _NAMES: Final = {
 _VALIDITY_COLUMNS: Final = ("signed_on", "expires_on", "withdrawn_on", "status")
 _BORN: Final = re.compile(r"рожд[её]н|родил|^др|^д\.? ?р\b|birth|born|dob")
 _OTHER_BORN: Final = re.compile(r"мест|город|страна|свидетельств|place|city|country|certificate")
+_SLASHED_DATE: Final = re.compile(r"(?<![\d/])(\d\d?)/(\d\d?)/\d")
 _COLUMNS: Final = {plain_name(name): column for column, names in _NAMES.items() for name in names}
 NEEDED: Final = ("policy_number", "consent")
 _IDENTIFYING: Final = ("oid", "birth_date")
@@ -172,6 +173,7 @@ def _consents_in(file: Path, table: Table) -> ConsentList:
         ambiguous = (column.header for column in terms if column.is_ambiguous)
         consents.ambiguous.extend(name for name in ambiguous if name not in consents.ambiguous)
         _add_rows(consents, readable, terms, {"sheet": readable.sheet} if table.other_sheets else {})
+    _reject_month_first(file, consents.rows)
     after_last = len(consents.rows) + len(consents.rejected_rows) + 1
     for other in denied:
         consents.skipped.append({"sheet": other.sheet, **_DENIED.as_dict()})
@@ -185,6 +187,23 @@ def _consents_in(file: Path, table: Table) -> ConsentList:
             row = position | {"line": line.number} | _row(other, line)
             consents.withdrawals.collect(row, is_imported=False)
     return consents
+
+
+def _reject_month_first(file: Path, rows: PackedRows) -> None:
+    """Reject a list that was saved with American dates, if reading the day first could change a term."""
+    line, is_ambiguous = None, False
+    for row in rows:
+        dates = " ".join([*(row.get(name, "") for name in _VALIDITY_COLUMNS), *row.get("terms", ())])
+        is_ambiguous |= any(a != b and max(a, b) <= 12 for a, b in _slashed_dates(dates))
+        if any(a <= 12 < b for a, b in _slashed_dates(f"{dates} {row['birth_date']}")):
+            line = line or row["line"]
+        if line and is_ambiguous:
+            message = _(t"{file}: line {line}: a date starts with the month: write all dates as DD.MM.YYYY")
+            raise Fatal("MM-CLI-FILE", message)
+
+
+def _slashed_dates(text: str) -> list[tuple[int, int]]:
+    return [(int(first), int(second)) for first, second in _SLASHED_DATE.findall(text)]
 
 
 def _partial_tables(first: Table, complete: set[str]) -> Iterator[Table]:

@@ -1,12 +1,14 @@
 """An import applies the terms that a list states, and takes the patient's age at the signing."""
 
 from collections.abc import AsyncIterator
+from contextlib import nullcontext
 from datetime import UTC, datetime
 from pathlib import Path
 
 import pytest
 
 from medmost.domain.consents.consent import Suspension
+from medmost.domain.errors import Fatal
 from medmost.features.citizens.links.bulk_import_service import import_links, link_waiting
 from medmost.features.citizens.links.consent_file import read_consents
 from medmost.features.citizens.links.row_validation import listed_request
@@ -537,3 +539,18 @@ async def test_expiring_consents_are_announced_and_then_counted(clinic: Clinic, 
     assert (await warnings(), await clinic.events()) == ([], ["MM-LINK-EXPIRED"] * 2)
     event = Event(kind="link", at=datetime.now(UTC), system="", code="MM-LINK-EXPIRED")
     assert "have expired" in render_notification("link", "refused", event, at=event.at, lang="en").body
+
+
+@pytest.mark.parametrize(
+    ("cells", "is_rejected"),
+    [(";4/25/2027", True), ("4/25/1980;", True), (";25/4/2027", False), ("4/5/1980;", False)],
+)
+def test_list_whose_dates_start_with_the_month_is_not_read_day_first(file, cells, is_rejected) -> None:
+    lines = [
+        "oid;policy_number;consent;birth_date;expires_on",
+        f"1;{MOTHER};да;;1/12/2027",
+        f"2;{OLD};да;{cells}",
+    ]
+    file.write_text("\n".join(lines), "utf-8")
+    with pytest.raises(Fatal, match="line 3: a date starts with the month") if is_rejected else nullcontext():
+        assert len(read_consents(file).rows) == 2

@@ -184,6 +184,7 @@ async def console_env(
     database: Database | None = None,
     clock: StoreClock | None = None,
     citizens: bool = False,
+    channels: dict[str, str] | None = None,
     **settings: Any,
 ) -> AsyncIterator[ConsoleEnv]:
     """Start a console server and yield its environment.
@@ -198,9 +199,12 @@ async def console_env(
         database: An open database to use instead of a file.
         clock: The clock of the engine and both systems. By default, it shows the real time.
         citizens: Whether to serve the pages under `/link`.
+        channels: The channels of the data types that do not use the exchange API.
         settings: Configuration sections to override.
     """
-    async with memory_env(folder, systems=systems, database=database, clock=clock or SkippingClock()) as env:
+    async with memory_env(
+        folder, systems=systems, database=database, clock=clock or SkippingClock(), channels=channels
+    ) as env:
         if people:
             env.populate(people, seed, today)
             await env.synchronize()

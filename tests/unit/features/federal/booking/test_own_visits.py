@@ -5,6 +5,7 @@ import asyncio
 import pytest
 
 from medmost.features.federal.booking.codes import load_codes
+from medmost.sync.outbound.attempt import Attempt
 from support.fakes.fer_hub import (
     ANNA,
     BORIS,
@@ -154,6 +155,14 @@ async def test_visit_that_only_a_fhir_server_has(tmp_path, visit, expected):
             )
             == []
         )
+
+
+async def test_clash_is_not_reported_as_the_clinics_rejection(tmp_path, monkeypatch):
+    reported = []
+    monkeypatch.setattr(Attempt, "report_rejection", lambda _, code: reported.append(code))
+    async with fhir_booking_env(tmp_path, fhir_clinic(desk_visit(2, "12:00"))) as (_, hub):
+        (slot,) = await hub.free_times(FHIR_CLINIC, DOCTORS[1])
+        assert ((await hub.book(slot, FHIR_CLINIC)).code, reported) == (SAME, [])
 
 
 async def test_requests_of_an_ordinary_booking(tmp_path):

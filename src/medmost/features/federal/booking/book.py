@@ -8,7 +8,7 @@ state because it responded late or a request was lost, the merge reconciles it l
 
 import asyncio
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Container
 from functools import partial
 from typing import Any, Final, Literal
 from uuid import uuid4
@@ -84,6 +84,7 @@ class BookingReply(msgspec.Struct, frozen=True):
 
     code: ReplyCode
     booking: str = ""
+    other_visits: tuple[str, ...] = ()  # the clinic's IDs of the stored visits that may have caused a clash
 
 
 class _Call(msgspec.Struct, frozen=True, kw_only=True):
@@ -145,11 +146,15 @@ class BookingHandler:
         """Book a slot for a policy holder (`policy` is the pair ID). The operation is idempotent."""
         clinic = str(schedule["organization_oid"])
         name = str(schedule["schedule_id"])
-        reply = await self._handle(
-            hub,
-            clinic,
-            lambda tx, turn: self._start_booking(tx, hub, policy, name, at, may_send=turn.is_granted),
-        )
+        ended = set[str]()
+
+        def start(tx: Transaction, turn: Turn) -> _Call | BookingReply:
+            return self._start_booking(tx, hub, policy, name, at, may_send=turn.is_granted, ended=ended)
+
+        reply = await self._handle(hub, clinic, start)
+        if reply.other_visits:  # the patient may have canceled by phone since the last poll
+            ended |= await self._own_visits.ended(self._deliverer.system, reply.other_visits, hub.until)
+            reply = await self._handle(hub, clinic, start) if ended else reply
         is_outage = reply.code == "busy" and not self._connections.is_responding(clinic)
         return BookingReply("later") if is_outage else reply
 
@@ -215,6 +220,7 @@ class BookingHandler:
         at: int,
         *,
         may_send: bool = True,
+        ended: Container[str] = (),
     ) -> _Call | BookingReply:
         """Start a booking. Unless `may_send` is set, only find an existing one or a reason to reject it."""
         policy_row = self._context.load_pairs(tx, [policy]).get(policy)
@@ -233,9 +239,9 @@ class BookingHandler:
             return BookingReply(rejection)
         if slot is None:
             return BookingReply("slot_taken")
-        stored = self._own_visits.stored(tx, policy_row, fields)
+        stored = self._own_visits.stored(tx, policy_row, fields, ended)
         if stored.clash is not None:
-            return BookingReply(stored.clash.value)
+            return BookingReply(stored.clash.value, other_visits=stored.settled)
         if not may_send:
             return BookingReply("busy")
         ref = str(uuid4())

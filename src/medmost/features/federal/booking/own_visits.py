@@ -1,13 +1,17 @@
 """Compare a booking with the patient's other visits (`domain.appointments.bookable.find_clash`)."""
 
+import asyncio
+import time
+from collections.abc import Container, Iterable
+from contextlib import suppress
 from typing import NamedTuple
 
 from medmost.domain.appointments.bookable import SCHEDULE, Clash, Visit, find_clash
 from medmost.domain.appointments.slot_log import MAX_VISIT
 from medmost.domain.appointments.specialties import specialty_key
-from medmost.domain.errors import Refused
+from medmost.domain.errors import MedmostError, Refused
 from medmost.domain.horizon import parse_time
-from medmost.domain.record import POLICY, Fields, Side
+from medmost.domain.record import POLICY, Doc, Fields, Side
 from medmost.domain.states import Presence
 from medmost.features.federal.booking.citizen_visits import VISIT
 from medmost.features.federal.booking.directory import Directory
@@ -30,11 +34,13 @@ class StoredVisits(NamedTuple):
     Attributes:
         judged: The clinic's and the origin IDs of the visits that a search need not return.
         cards: The clinic's IDs of the patient's cards.
+        settled: The clinic's IDs of the visits that count and have no pending write.
     """
 
     clash: Clash | None
     judged: frozenset[str]
     cards: list[str]
+    settled: tuple[str, ...]
 
 
 class OwnVisits:
@@ -43,12 +49,15 @@ class OwnVisits:
         self._database = database
         self._directory = directory
 
-    def stored(self, tx: Transaction, policy: PairRow, booking: Fields) -> StoredVisits:
+    def stored(
+        self, tx: Transaction, policy: PairRow, booking: Fields, ended: Container[str]
+    ) -> StoredVisits:
         """Compare a booking with the stored visits. The patient's other bookings wait for the transaction."""
         work = WorkingSet(tx, self._context)
         numbers = work.group(policy.patient_index or b"")
         lock_keys(tx, numbers)
         visits = []
+        settled = []
         judged = set[str | None]()
         ids = pair_queries.possibly_upcoming(tx, numbers, VISIT)
         for row in pairs.without_locks(tx, self._context.cipher, ids):
@@ -56,13 +65,26 @@ class OwnVisits:
             # A booking in progress has no record at the clinic yet.
             fields = copy.current if clinic.presence == Presence.NEVER else clinic.current
             is_being_undone = (copy.current or {}).get("status") == "rejected" and bool(row.behind)
-            if is_being_undone:
+            if is_being_undone or clinic.ref in ended:
                 judged |= {clinic.ref, self._context.cipher.origin_id(row.pair.id, clinic.incarnation)}
             elif fields and self._is_due(fields) and visibility_of(work, row, requested=True).may_disclose:
                 judged.add(clinic.ref)
                 visits.append(fields)
+                settled += [clinic.ref] if clinic.ref and not row.behind else []
         cards = pair_queries.emias_refs(tx, pairs.ids_of_patients(tx, numbers, (POLICY,)))
-        return StoredVisits(self._clash(tx, booking, visits), frozenset(filter(None, judged)), list(cards))
+        clash = self._clash(tx, booking, visits)
+        return StoredVisits(clash, frozenset(filter(None, judged)), list(cards), tuple(settled))
+
+    async def ended(self, system: System, refs: Iterable[str], until: float) -> set[str]:
+        """Return the stored visits that no longer count. Most of the time before `until` is left to book."""
+        ended = set()
+        with suppress(MedmostError, TimeoutError):  # the stored state then decides
+            async with asyncio.timeout((until - time.monotonic()) / 4):
+                for ref in refs:
+                    record = await system.read(VISIT, ref)
+                    if record is not None and not self._counted(record.doc):
+                        ended.add(ref)
+        return ended
 
     async def check_clinic(self, booking: Fields, stored: StoredVisits, system: System) -> None:
         """Compare a booking with the visits that only the clinic has, and store none of them.
@@ -74,18 +96,20 @@ class OwnVisits:
             return
         since = self._context.clock.now() - MAX_VISIT.total_seconds()
         records = await system.visits_of(VISIT, stored.cards, since, stored.judged)
-        readings = (
-            self._context.mappings[VISIT].read(Side.EMIAS, record.doc) for record in records if record.doc
-        )
-        visits = [
-            reading.fields
-            for reading in readings
-            # A visit that cannot be read may have a restriction.
-            if not reading.restricted and all(problem.reason == "missing" for problem in reading.problems)
-            if self._is_due(reading.fields)
-        ]
+        visits = [fields for record in records if (fields := self._counted(record.doc))]
         if visits and (clash := await self._database.read(lambda tx: self._clash(tx, booking, visits))):
             raise rejection_error(Side.EMIAS, RemoteError(clash.value, _("The patient has another visit").ru))
+
+    def _counted(self, doc: Doc | None) -> Fields | None:
+        """Return the fields of a clinic's visit if it counts. One that cannot be read may be restricted."""
+        reading = self._context.mappings[VISIT].read(Side.EMIAS, doc) if doc else None
+        if (
+            reading is None
+            or reading.restricted
+            or any(item.reason != "missing" for item in reading.problems)
+        ):
+            return None
+        return reading.fields if self._is_due(reading.fields) else None
 
     def _is_due(self, visit: Fields) -> bool:
         end = parse_time(visit.get("ends_at") or visit.get("starts_at")) or 0

@@ -78,6 +78,20 @@ async def test_canceled_visit_and_another_patients_do_not_count(tmp_path):
         assert (await hub.book(second)).code == "SUCCESS"
 
 
+@pytest.mark.parametrize(
+    ("change", "expected"),
+    [({"status": "cancelled"}, "SUCCESS"), ({"meta": RESTRICTED}, "SUCCESS"), ({"comment": "Натощак"}, SAME)],
+)
+async def test_stored_visit_is_read_again_before_a_rejection(tmp_path, change, expected):
+    clinic = fhir_clinic(slot_of(1, "10:00"))
+    async with fhir_booking_env(tmp_path, clinic) as (_, hub):
+        first, second = await hub.free_times(FHIR_CLINIC, DOCTORS[1])
+        await hub.book(first, FHIR_CLINIC)
+        (visit,) = clinic.server.records["Appointment"].values()
+        clinic.put(visit | change)
+        assert (await hub.book(second, FHIR_CLINIC)).code == expected
+
+
 async def test_one_of_concurrent_bookings_succeeds(tmp_path):
     async with booking_env(tmp_path, one_per_position=True) as (env, hub):
         await hub.identify(ANNA)

@@ -541,11 +541,11 @@ def _has_responded(result: Outcome) -> bool:
 
 
 def _was_overtaken(result: Outcome | None) -> bool:
-    """Return whether a call failed because the clinic had already entered, changed or closed the visit."""
+    """Return whether a call failed because the clinic had already entered or changed the visit."""
     if result is None:
         return False
     if isinstance(result.error, Refused):
-        return result.error.means == "duplicate" or result.error.said in OBSTACLE_CODES
+        return result.error.means == "duplicate"
     return result.result in (SendResult.SEEN, SendResult.DUPLICATE_KEY)
 
 
@@ -555,4 +555,5 @@ def _failure_outcome(result: Outcome | None) -> CallOutcome:
         return CallOutcome.LATE
     if clash := clash_of(result.error):
         return CallOutcome(clash.value)
-    return CallOutcome.TAKEN if result.error.means == "slot_taken" else CallOutcome.REFUSED
+    is_unavailable = result.error.means == "slot_taken" or result.error.said in OBSTACLE_CODES
+    return CallOutcome.TAKEN if is_unavailable else CallOutcome.REFUSED

@@ -2,11 +2,14 @@
 
 import pytest
 
+from medmost.config.settings import AuditSettings
 from medmost.domain.errors import Refused
+from medmost.domain.record import Side
 from medmost.features.daily_work.tasks import grouping
+from medmost.sync.rereads.verification import Verification
 from medmost.upgrades.offered_slots import index_bookings
 from support.fakes.fer_hub import fhir_booking_env
-from support.memory.fhir_clinic import BOOKING, CLINIC, FhirClinic, appointment, coded, ref
+from support.memory.fhir_clinic import BOOKING, CLINIC, FILE, FhirClinic, appointment, coded, ref
 from support.memory.fhir_offices import DOCTORS, at, offices, participant, place, schedule, slot_of
 
 pytestmark = pytest.mark.slow
@@ -101,3 +104,23 @@ async def test_absence_of_a_booked_doctor_has_a_task_until_the_visit_ends(tmp_pa
 
         assert (await hub.cancel(booking)).code == "SUCCESS"
         assert await affected(env) == []
+
+
+@pytest.mark.parametrize("actor", ["PractitionerRole/post", "Practitioner/d1"])
+async def test_new_leave_rejects_bookings_at_once_and_verification_opens_the_task(tmp_path, actor):
+    clinic = clinic_with(role(), slot_of(1, "10:00"), actor=actor)
+    async with fhir_booking_env(tmp_path, clinic) as (env, hub):
+        first, second = await hub.free_times(CLINIC, DOCTORS[1])
+        clinic.put(role(DAY))
+        assert (await hub.book(first, CLINIC)).code == "APPOINT_TIME_IS_BUSY"
+        clinic.put(role())
+        assert (await hub.book(second, CLINIC)).code == "SUCCESS"
+
+        clinic.put(role(DAY))  # the Schedule keeps its version
+        verification = Verification(
+            env.engine.pollers[Side.EMIAS], FILE, clinic.system._settings, AuditSettings()
+        )
+        await verification._run_pass(verification.promises["schedule"][0])
+        env.context.clock.at += 301
+        await verification.confirm_due()
+        assert (await affected(env), await hub.free_times(CLINIC, DOCTORS[1])) == ([1], [])

@@ -58,7 +58,7 @@ class OutboundRequest(msgspec.Struct, kw_only=True):
     names_other_patient: Callable[[Doc], bool] | None = None
     is_revised: Callable[[Doc], bool] | None = None  # tests for other content than the stored version has
     amend: Callable[[Doc], Doc] | None = None  # builds `doc` from the record as the system returns it
-    before_create: Callable[[System], Awaitable[None]] | None = None  # raises `Refused` to prevent it
+    before_create: Callable[[], Awaitable[None]] | None = None  # raises `Refused` to prevent it
     retracts: bool = False  # it withdraws or cancels a patient's copy
     passes_trial: bool = False  # it withdraws a wrong copy, which a trial permits
     reads_for_notice: bool = False  # only read the booking, whose notice needs its values
@@ -184,7 +184,7 @@ async def _create(
     if request.read_only:
         return Outcome(request=request, result=SendResult.NOTHING)
     if request.before_create is not None:
-        await request.before_create(system)
+        await request.before_create()
     if now() >= request.lease_until:
         # The search took too long, so another worker may have claimed the delivery.
         return Outcome(request=request, result=SendResult.LATE)

@@ -137,7 +137,7 @@ class BookingHandler:
         self.admission = Admission(connections)
         self._connections = self.admission.connections
         self._visits = CitizenVisits(context)
-        self._own_visits = OwnVisits(context, database, directory)
+        self._own_visits = OwnVisits(context, database, directory, deliverer.system)
         self._tasks: set[asyncio.Task[None]] = set()
         self._outcomes: dict[int, asyncio.Future[CallOutcome | None]] = {}  # None if storing failed
 
@@ -153,7 +153,7 @@ class BookingHandler:
 
         reply = await self._handle(hub, clinic, start)
         if reply.other_visits:  # the patient may have canceled by phone since the last poll
-            ended |= await self._own_visits.ended(self._deliverer.system, reply.other_visits, hub.until)
+            ended |= await self._own_visits.ended(reply.other_visits, hub.until)
             reply = await self._handle(hub, clinic, start) if ended else reply
         is_outage = reply.code == "busy" and not self._connections.is_responding(clinic)
         return BookingReply("later") if is_outage else reply

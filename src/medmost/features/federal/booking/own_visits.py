@@ -44,7 +44,9 @@ class StoredVisits(NamedTuple):
 
 
 class OwnVisits:
-    def __init__(self, context: Context, database: Database, directory: Directory) -> None:
+    def __init__(self, context: Context, database: Database, directory: Directory, system: System) -> None:
+        self._system = system
+        self._finder = system if isinstance(system, FindsVisits) else None
         self._context = context
         self._database = database
         self._directory = directory
@@ -71,31 +73,32 @@ class OwnVisits:
                 judged.add(clinic.ref)
                 visits.append(fields)
                 settled += [clinic.ref] if clinic.ref and not row.behind else []
-        cards = pair_queries.emias_refs(tx, pairs.ids_of_patients(tx, numbers, (POLICY,)))
+        policies = pairs.ids_of_patients(tx, numbers, (POLICY,)) if self._finder else []
+        cards = pair_queries.emias_refs(tx, policies)
         clash = self._clash(tx, booking, visits)
         return StoredVisits(clash, frozenset(filter(None, judged)), list(cards), tuple(settled))
 
-    async def ended(self, system: System, refs: Iterable[str], until: float) -> set[str]:
+    async def ended(self, refs: Iterable[str], until: float) -> set[str]:
         """Return the stored visits that no longer count. Most of the time before `until` is left to book."""
         ended = set()
         with suppress(MedmostError, TimeoutError):  # the stored state then decides
             async with asyncio.timeout((until - time.monotonic()) / 4):
                 for ref in refs:
-                    record = await system.read(VISIT, ref)
+                    record = await self._system.read(VISIT, ref)
                     if record is not None and not self._counted(record.doc):
                         ended.add(ref)
         return ended
 
-    async def check_clinic(self, booking: Fields, stored: StoredVisits, system: System) -> None:
+    async def check_clinic(self, booking: Fields, stored: StoredVisits) -> None:
         """Compare a booking with the visits that only the clinic has, and store none of them.
 
         Raises:
             Refused: With a `Clash` as the system's code.
         """
-        if not isinstance(system, FindsVisits):
+        if self._finder is None:
             return
         since = self._context.clock.now() - MAX_VISIT.total_seconds()
-        records = await system.visits_of(VISIT, stored.cards, since, stored.judged)
+        records = await self._finder.visits_of(VISIT, stored.cards, since, stored.judged)
         visits = [fields for record in records if (fields := self._counted(record.doc))]
         if visits and (clash := await self._database.read(lambda tx: self._clash(tx, booking, visits))):
             raise rejection_error(Side.EMIAS, RemoteError(clash.value, _("The patient has another visit").ru))

@@ -146,6 +146,15 @@ async def test_withdrawal_outlasts_a_corrected_birth_date(clinic, oid):
     assert [item.code for item in result.refused] == ["MM-LINK-WITHDRAWN"]
 
 
+async def test_owner_of_a_mistyped_account_gets_no_receipt_of_a_strangers_withdrawal(clinic):
+    await run_import(clinic, row(SECOND, "1"))
+    pages = citizen_pages(clinic.env)
+    patient = session_of(clinic.env, SECOND, "1")  # stores a receipt under the mistyped account
+    await pages.withdraw(patient, 0)
+    assert len(await pages.receipts(patient)) == 1
+    assert await pages.receipts(session_of(clinic.env, FIRST, "1")) == []
+
+
 async def test_two_rows_with_one_account_are_both_linked(clinic):
     assert len((await run_import(clinic, row(SECOND, "1"), row(FIRST, "1"))).linked) == 2
     assert await linked(clinic, session_of(clinic.env, FIRST, "1")) == [FIRST]

@@ -124,3 +124,16 @@ async def test_new_leave_rejects_bookings_at_once_and_verification_opens_the_tas
         env.context.clock.at += 301
         await verification.confirm_due()
         assert (await affected(env), await hub.free_times(CLINIC, DOCTORS[1])) == ([1], [])
+
+
+async def test_visit_that_a_substitute_has_taken_over_needs_no_call(tmp_path):
+    clinic = clinic_with(role())
+    async with fhir_booking_env(tmp_path, clinic) as (env, hub):
+        await hub.book((await hub.free_times(CLINIC, DOCTORS[1]))[0], CLINIC)
+        clinic.put(role(DAY), clinic.server.records["Schedule"]["s1"])
+        assert await affected(env) == [1]
+        (visit,) = clinic.server.records["Appointment"].values()
+        clinic.put(
+            visit | {"participant": [*map(participant, ("Patient/p", "Practitioner/d2", "Location/r1"))]}
+        )
+        assert await affected(env) == []

@@ -1,10 +1,12 @@
 """A patient cannot book over their own visit, or a second upcoming visit to one position at a clinic."""
 
 import asyncio
+from unittest.mock import AsyncMock
 
 import pytest
 
 from medmost.features.federal.booking.codes import load_codes
+from medmost.features.federal.booking.own_visits import OwnVisits
 from medmost.sync.outbound.attempt import Attempt
 from support.fakes.fer_hub import (
     ANNA,
@@ -121,7 +123,8 @@ async def test_moved_visit_counts_and_its_own_time_confirms_it(tmp_path):
         (48, {"access_label": "restricted"}, "SUCCESS"),
     ],
 )
-async def test_stored_visit_that_staff_entered(tmp_path, hours, fields, expected):
+async def test_stored_visit_that_staff_entered(tmp_path, monkeypatch, hours, fields, expected):
+    monkeypatch.setattr(OwnVisits, "ended", AsyncMock(return_value=set()))  # as if the clinic did not respond
     async with booking_env(tmp_path, one_per_position=True) as (env, hub):
         await env.link(ANNA)
         times = {"starts_at": at(None, hours), "ends_at": at(None, hours + 1), "status": "booked"}

@@ -8,7 +8,7 @@ state because it responded late or a request was lost, the merge reconciles it l
 
 import asyncio
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Container
 from functools import partial
 from typing import Any, Final, Literal
 from uuid import uuid4
@@ -84,6 +84,7 @@ class BookingReply(msgspec.Struct, frozen=True):
 
     code: ReplyCode
     booking: str = ""
+    other_visits: tuple[str, ...] = ()  # the clinic's IDs of the stored visits that may have caused a clash
 
 
 class _Call(msgspec.Struct, frozen=True, kw_only=True):
@@ -136,7 +137,7 @@ class BookingHandler:
         self.admission = Admission(connections)
         self._connections = self.admission.connections
         self._visits = CitizenVisits(context)
-        self._own_visits = OwnVisits(context, database, directory)
+        self._own_visits = OwnVisits(context, database, directory, deliverer.system)
         self._tasks: set[asyncio.Task[None]] = set()
         self._outcomes: dict[int, asyncio.Future[CallOutcome | None]] = {}  # None if storing failed
 
@@ -145,11 +146,15 @@ class BookingHandler:
         """Book a slot for a policy holder (`policy` is the pair ID). The operation is idempotent."""
         clinic = str(schedule["organization_oid"])
         name = str(schedule["schedule_id"])
-        reply = await self._handle(
-            hub,
-            clinic,
-            lambda tx, turn: self._start_booking(tx, hub, policy, name, at, may_send=turn.is_granted),
-        )
+        ended = set[str]()
+
+        def start(tx: Transaction, turn: Turn) -> _Call | BookingReply:
+            return self._start_booking(tx, hub, policy, name, at, may_send=turn.is_granted, ended=ended)
+
+        reply = await self._handle(hub, clinic, start)
+        if reply.other_visits:  # the patient may have canceled by phone since the last poll
+            ended |= await self._own_visits.ended(reply.other_visits, hub.until)
+            reply = await self._handle(hub, clinic, start) if ended else reply
         is_outage = reply.code == "busy" and not self._connections.is_responding(clinic)
         return BookingReply("later") if is_outage else reply
 
@@ -215,6 +220,7 @@ class BookingHandler:
         at: int,
         *,
         may_send: bool = True,
+        ended: Container[str] = (),
     ) -> _Call | BookingReply:
         """Start a booking. Unless `may_send` is set, only find an existing one or a reason to reject it."""
         policy_row = self._context.load_pairs(tx, [policy]).get(policy)
@@ -233,9 +239,9 @@ class BookingHandler:
             return BookingReply(rejection)
         if slot is None:
             return BookingReply("slot_taken")
-        stored = self._own_visits.stored(tx, policy_row, fields)
+        stored = self._own_visits.stored(tx, policy_row, fields, ended)
         if stored.clash is not None:
-            return BookingReply(stored.clash.value)
+            return BookingReply(stored.clash.value, other_visits=stored.settled)
         if not may_send:
             return BookingReply("busy")
         ref = str(uuid4())
@@ -535,11 +541,11 @@ def _has_responded(result: Outcome) -> bool:
 
 
 def _was_overtaken(result: Outcome | None) -> bool:
-    """Return whether a call failed because the clinic had already entered, changed or closed the visit."""
+    """Return whether a call failed because the clinic had already entered or changed the visit."""
     if result is None:
         return False
     if isinstance(result.error, Refused):
-        return result.error.means == "duplicate" or result.error.said in OBSTACLE_CODES
+        return result.error.means == "duplicate"
     return result.result in (SendResult.SEEN, SendResult.DUPLICATE_KEY)
 
 
@@ -549,4 +555,5 @@ def _failure_outcome(result: Outcome | None) -> CallOutcome:
         return CallOutcome.LATE
     if clash := clash_of(result.error):
         return CallOutcome(clash.value)
-    return CallOutcome.TAKEN if result.error.means == "slot_taken" else CallOutcome.REFUSED
+    is_unavailable = result.error.means == "slot_taken" or result.error.said in OBSTACLE_CODES
+    return CallOutcome.TAKEN if is_unavailable else CallOutcome.REFUSED

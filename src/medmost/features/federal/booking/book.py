@@ -8,8 +8,9 @@ state because it responded late or a request was lost, the merge reconciles it l
 
 import asyncio
 import time
-from collections.abc import Callable, Container
+from collections.abc import Callable, Mapping
 from functools import partial
+from types import MappingProxyType
 from typing import Any, Final, Literal
 from uuid import uuid4
 
@@ -84,7 +85,9 @@ class BookingReply(msgspec.Struct, frozen=True):
 
     code: ReplyCode
     booking: str = ""
-    other_visits: tuple[str, ...] = ()  # the clinic's IDs of the stored visits that may have caused a clash
+    other_visits: tuple[
+        tuple[str, object], ...
+    ] = ()  # the clinic's IDs of the stored visits that may have caused a clash
 
 
 class _Call(msgspec.Struct, frozen=True, kw_only=True):
@@ -146,15 +149,15 @@ class BookingHandler:
         """Book a slot for a policy holder (`policy` is the pair ID). The operation is idempotent."""
         clinic = str(schedule["organization_oid"])
         name = str(schedule["schedule_id"])
-        ended = set[str]()
+        changed = dict[str, Fields | None]()
 
         def start(tx: Transaction, turn: Turn) -> _Call | BookingReply:
-            return self._start_booking(tx, hub, policy, name, at, may_send=turn.is_granted, ended=ended)
+            return self._start_booking(tx, hub, policy, name, at, may_send=turn.is_granted, changed=changed)
 
         reply = await self._handle(hub, clinic, start)
-        if reply.other_visits:  # the patient may have canceled by phone since the last poll
-            ended |= await self._own_visits.ended(reply.other_visits, hub.until)
-            reply = await self._handle(hub, clinic, start) if ended else reply
+        if reply.other_visits:  # the patient may have canceled or moved it by phone since the last poll
+            changed |= await self._own_visits.changed(reply.other_visits, hub.until)
+            reply = await self._handle(hub, clinic, start) if changed else reply
         is_outage = reply.code == "busy" and not self._connections.is_responding(clinic)
         return BookingReply("later") if is_outage else reply
 
@@ -220,7 +223,7 @@ class BookingHandler:
         at: int,
         *,
         may_send: bool = True,
-        ended: Container[str] = (),
+        changed: Mapping[str, Fields | None] = MappingProxyType({}),
     ) -> _Call | BookingReply:
         """Start a booking. Unless `may_send` is set, only find an existing one or a reason to reject it."""
         policy_row = self._context.load_pairs(tx, [policy]).get(policy)
@@ -239,7 +242,7 @@ class BookingHandler:
             return BookingReply(rejection)
         if slot is None:
             return BookingReply("slot_taken")
-        stored = self._own_visits.stored(tx, policy_row, fields, ended)
+        stored = self._own_visits.stored(tx, policy_row, fields, changed)
         if stored.clash is not None:
             return BookingReply(stored.clash.value, other_visits=stored.settled)
         if not may_send:

@@ -94,6 +94,25 @@ async def test_stored_visit_is_read_again_before_a_rejection(tmp_path, change, e
         assert (await hub.book(second, FHIR_CLINIC)).code == expected
 
 
+@pytest.mark.parametrize(("speciality", "expected"), [("3", "SUCCESS"), ("602", SAME)])
+async def test_visit_that_was_moved_since_the_last_poll_counts_at_its_new_time(
+    tmp_path, monkeypatch, speciality, expected
+):
+    async with booking_env(tmp_path, one_per_position=True) as (env, hub):
+        await hub.identify(ANNA)
+        await hub.book((await hub.free_times())[0])
+        book = hub.book
+
+        async def move_and_book(*arguments):
+            times = record("visit", starts_at=at(None, 40), ends_at=at(None, 41))
+            (ref,) = env.emias.refs("visit")
+            env.emias.edit("visit", ref, startTime=times["startTime"], endTime=times["endTime"])
+            return await book(*arguments)
+
+        monkeypatch.setattr(hub, "book", move_and_book)
+        assert await other_doctor(env, hub, speciality, 24.5) == expected
+
+
 async def test_one_of_concurrent_bookings_succeeds(tmp_path):
     async with booking_env(tmp_path, one_per_position=True) as (env, hub):
         await hub.identify(ANNA)
@@ -124,7 +143,7 @@ async def test_moved_visit_counts_and_its_own_time_confirms_it(tmp_path):
     ],
 )
 async def test_stored_visit_that_staff_entered(tmp_path, monkeypatch, hours, fields, expected):
-    monkeypatch.setattr(OwnVisits, "ended", AsyncMock(return_value=set()))  # as if the clinic did not respond
+    monkeypatch.setattr(OwnVisits, "changed", AsyncMock(return_value={}))  # as if the clinic did not respond
     async with booking_env(tmp_path, one_per_position=True) as (env, hub):
         await env.link(ANNA)
         times = {"starts_at": at(None, hours), "ends_at": at(None, hours + 1), "status": "booked"}

@@ -37,7 +37,7 @@ def conclusions(site):
 def test_old_version_from_the_backup_is_not_registered(federal, is_signed):
     """The first version is in the backup, and the lost period has its correction.
 
-    The correction is registered a second time, which docs/en/limits.md describes.
+    The correction is registered a second time, which docs/en/backup.md describes.
     """
     site, backups = federal
 

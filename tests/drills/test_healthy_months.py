@@ -1,4 +1,4 @@
-"""A healthy installation stays quiet for months (docs/en/going-live.md, “Audit scope”).
+"""A healthy installation stays quiet for months (docs/en/audits.md, “Audit scope”).
 
 The clinic publishes slots two weeks ahead. Only the nightly audit and the publication of each day are
 played, and the clock skips the other hours. The short form has a rotation of one week.

@@ -12,14 +12,14 @@ from simulation.runner import Plan, campaign_plan, random_plan, run_plan
 
 KNOWN_LIMITS = {
     # The restored clinic moves the same patient's other visit into a lost visit's slot. Both are held as
-    # duplicates. The lost visit's copy stays, because the patient does have that slot (docs/en/limits.md).
+    # duplicates. The lost visit's copy stays, because the patient does have that slot (edge-cases.md).
     # It also keeps the slot from a visit that staff move there later, which gets a task as rejected.
     2: [
         "not-booked: visits gv13 (метка 13) is booked only at gosuslugi",
         "not-shown: ev15 (метка 28) is neither at gosuslugi nor listed for a real reason",
     ],
     # The restored clinic gives two lost visits' IDs to new visits, and edits those before medmost reads them.
-    # That looks like a change of the lost visits, so their copies are withdrawn (docs/en/limits.md).
+    # That looks like a change of the lost visits, so their copies are withdrawn (edge-cases.md).
     11: ["lost: метка 3 is missing from a system", "lost: метка 12 is missing from a system"],
 }
 

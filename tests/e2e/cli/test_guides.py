@@ -263,7 +263,7 @@ def examples_script(name: str, transcript: Path) -> str:
 async def test_exchange_rehearsal_reaches_full_operation(
     tmp_path: Path, lang: str, *, with_trial: bool
 ) -> None:
-    section = read_guide("going-live").partition("\n## The exchange route")[2].partition("\n## ")[0]
+    section = read_guide("exchange").partition("\n## Going live")[2]
     start, trial = (
         (ROOT / "docs/examples" / name).read_text("utf-8") for name in re.findall(r"[\w-]+\.sh", section)
     )

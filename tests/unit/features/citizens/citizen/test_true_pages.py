@@ -293,6 +293,29 @@ async def test_document_is_warned_of_until_it_is_withdrawn(tmp_path: Path, event
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize(
+    ("values", "received", "label"),
+    [({"doctor_snils": None}, 0, "Invalid data"), ({}, 1, "Rejected by the recipient")],
+    ids=["stopped-by-medmost", "rejected-by-remd"],
+)
+async def test_result_is_called_rejected_only_if_remd_has_received_it(
+    tmp_path: Path, values: dict[str, None], received: int, label: str
+) -> None:
+    register = Register()
+    async with remd.clinic(tmp_path, remd=register.at(tmp_path)) as env:
+        register.connect(env)
+        env.emias.put("result", remd.record("result", **values))
+        await remd.deliver(env)
+        await remd.sign_all(env, tmp_path)
+        await remd.deliver(env)
+        await register.work("PATIENT_MPI_MISMATCH")
+        await remd.deliver(env)
+        (view,) = await listed(env)
+        assert len(register.received) == received
+        assert view.label.startswith(label)
+
+
+@pytest.mark.slow
 async def test_moved_fer_visit_stands_although_gosuslugi_shows_a_cancellation(tmp_path: Path) -> None:
     async with fer_hub.booking_env(tmp_path, ManualClock()) as (env, hub):
         await env.link(fer_hub.ANNA)

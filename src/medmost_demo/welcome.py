@@ -161,12 +161,17 @@ def write_logins(
     return path
 
 
+def federal_command(command: str) -> str:
+    """Return the form of `make demo` or `medmost demo` that shows the federal route."""
+    return f"{command} ARGS=--channels" if command == "make demo" else f"{command} --channels"
+
+
 def print_route(command: str, *, channels: bool) -> None:
     """Say which route the demo shows. `command` is the command that started it."""
     if channels:
         text = _("This demo shows the federal route (REMD and FER), for which a clinic can apply today.")
     else:
-        other = f"{command} ARGS=--channels" if command == "make demo" else f"{command} --channels"
+        other = federal_command(command)
         text = _(
             t"This demo shows the exchange route, a model of an API that no clinic can get today.\n"
             t"For the federal route, run: {other}"

@@ -29,9 +29,15 @@ def _number(text: str, least: float, most: float, kind: type[int] | type[float])
     try:
         value = kind(text)
     except ValueError:
-        raise argparse.ArgumentTypeError(f"нужно число, а не «{text}»") from None
+        message = localized(f"нужно число, а не «{text}»", f"expected a number, not “{text}”")
+        raise argparse.ArgumentTypeError(message) from None
     if not least <= value <= most:
-        raise argparse.ArgumentTypeError(f"нужно число от {least:g} до {most:g}, а не {text}")
+        raise argparse.ArgumentTypeError(
+            localized(
+                f"нужно число от {least:g} до {most:g}, а не {text}",
+                f"expected a number from {least:g} to {most:g}, not {text}",
+            )
+        )
     return value
 
 
@@ -44,9 +50,20 @@ def _parser() -> argparse.ArgumentParser:
         "Испытательный стенд: Госуслуги и ЕМИАС с вымышленными людьми.",
         "A simulator of Gosuslugi and EMIAS with fictional people.",
     )
-    parser = _Parser(prog="medmost-stand", usage="%(prog)s [OPTIONS]", description=description)
+    # argparse has its own usage line and help option only in English.
+    usage = localized("Использование", "Usage") + ": %(prog)s [OPTIONS]"
+    parser = _Parser(
+        prog="medmost-stand",
+        usage=argparse.SUPPRESS,
+        description=f"{usage}\n\n{description}",
+        formatter_class=argparse.RawDescriptionHelpFormatter,
+        add_help=False,
+    )
     for add_options in (_add_route, _add_addresses, _add_data, _add_behavior, _add_configuration):
         add_options(parser)
+    parser.add_argument_group(localized("Справка", "Help")).add_argument(
+        "-h", "--help", action="help", help=localized("показать справку и выйти", "show this help and exit")
+    )
     return parser
 
 
@@ -211,10 +228,20 @@ def settings_of(arguments: list[str]) -> SimulatorSettings:
     except ValueError as error:
         parser.error(f"--semd-rules: {error}")
     if args.empty and args.write_config is not None:
-        parser.error("--empty и --write-config исключают друг друга: готовой настройки у новичка нет")
+        parser.error(
+            localized(
+                "--empty и --write-config исключают друг друга: готовой настройки у новичка нет",
+                "--empty cannot be used with --write-config, because a configuration needs a client",
+            )
+        )
     federal = args.route == "federal"
     if federal and (args.write_config is not None or args.only == "emias"):
-        parser.error("--route federal не сочетается с --write-config и --only emias")
+        parser.error(
+            localized(
+                "--route federal не сочетается с --write-config и --only emias",
+                "--route federal cannot be used with --write-config or --only emias",
+            )
+        )
     return SimulatorSettings(
         ports={"gosuslugi": args.gosuslugi_port, "emias": args.emias_port},
         only=args.only,

@@ -95,6 +95,7 @@ async def test_visitor_links_books_and_signs(
     async with running_demo(tmp_path, "--channels", lang=lang) as (demo, systems), aclosing(browser):
         output = demo.log.read_text()
         assert route in output.splitlines()[0]
+        assert " medmost demo --channels\n" in output, "the other language keeps the route"
         write_defaults(tmp_path / "init", route="federal")
         assert channels_in(systems.folder) == channels_in(tmp_path / "init")
         link, booking, result, signing = printed_steps(output)

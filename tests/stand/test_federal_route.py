@@ -1,6 +1,7 @@
 """The simulator with `--route federal`: no exchange API, a sign-in gateway, and the files of a rehearsal."""
 
 import csv
+import re
 import time
 import tomllib
 from collections.abc import AsyncIterator
@@ -92,3 +93,22 @@ def test_route_excludes_a_ready_configuration() -> None:
     assert settings_of([]).rehearsal is None
     with pytest.raises(SystemExit):
         settings_of(["--route", "federal", "--write-config", "ready"])
+
+
+@pytest.mark.parametrize(
+    "arguments",
+    [["--help"], ["--people", "x"], ["--people", "1"], ["--empty", "--write-config", "ready"]],
+    ids=["help", "not-a-number", "out-of-range", "incompatible"],
+)
+def test_command_line_responds_in_the_selected_language(
+    monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], arguments: list[str]
+) -> None:
+    texts = {}
+    for lang in ("en", "ru"):
+        monkeypatch.setenv("MEDMOST_LANG", lang)
+        with pytest.raises(SystemExit):
+            settings_of(arguments)
+        texts[lang] = "".join(capsys.readouterr())
+    assert not re.search("[а-я]", texts["en"])
+    assert re.search("[а-я]", texts["ru"])
+    assert not re.search("usage|options|show", texts["ru"])

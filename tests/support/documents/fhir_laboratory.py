@@ -1,6 +1,7 @@
 """A FHIR clinic whose results have everything that a signed document requires."""
 
 from medmost.systems.fhir.identifiers import SNILS
+from support.documents.clinic import load_dictionaries, send_documents
 from support.memory.fhir_clinic import FhirClinic, coded, directory, observation, patient, policy, ref, report
 
 NSI = "urn:oid:1.2.643.5.1.13.13."
@@ -48,3 +49,13 @@ def laboratory(specimen: dict = BLOOD) -> FhirClinic:
     return FhirClinic(
         organization, doctor, role, card, specimen, hemoglobin(141), signed_report("Observation/o")
     )
+
+
+def documents_in(folder):
+    """Return the preparation with which `FhirClinic.synchronized` sends documents."""
+
+    async def prepare(app) -> None:
+        send_documents(app, folder)
+        await load_dictionaries(app)
+
+    return prepare

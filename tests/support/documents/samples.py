@@ -60,6 +60,7 @@ def make(
     editions: dict[str, Edition] = EDITIONS,
     among: tuple[str, ...] = ("186", "174", "170"),
     clinic_codes: ClinicCodes | None = None,
+    facts: dict[str, Any] | None = None,
 ) -> tuple[Edition, RenderedDocument]:
     edition = edition_of([editions[name] for name in among], kind, record)
     assert edition is not None
@@ -72,6 +73,7 @@ def make(
         number=number,
         systems={},
         created=CREATED,
+        facts=facts or {},
     )
     lookup = samples() if dictionaries is None else dictionaries
     return edition, render(edition, data, lookup, document_titles(KINDS, kind), clinic_codes)

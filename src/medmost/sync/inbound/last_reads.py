@@ -11,6 +11,7 @@ from typing import Final
 from medmost.domain.errors import MedmostError
 from medmost.domain.record import POLICY, Observation
 from medmost.domain.states import Presence
+from medmost.mapping.document_facts import document_facts
 from medmost.store.database import Database
 from medmost.store.transaction import Transaction
 from medmost.sync.inbound.ingest import ingest_read
@@ -62,7 +63,12 @@ class LastReads:
             return {}, False
         card = current_card(tx, self._context, row.patient_index)
         sources: _Sources = {
-            (item.kind, item.emias.ref or ""): (item.emias.version, item.emias.current, item.hold)
+            (item.kind, item.emias.ref or ""): (
+                item.emias.version,
+                item.emias.current,
+                item.hold,
+                document_facts(item.emias.doc),
+            )
             for item in (row.pair, *([card.pair] if card else []))
         }
         return sources, row.pair.reads.suspicion is not None

@@ -17,7 +17,7 @@ from medmost.features.federal.documents.signing_queue import retry_missing_data
 from medmost.mapping.doctor_marks import doctor_has_left
 from medmost.store.channels import documents
 from medmost.store.records import pairs
-from medmost.sync.pairs.results.document_doctors import has_other_employment
+from medmost.sync.pairs.results.document_doctors import has_other_facts
 from support.console.server import CONFIG, app_of, serve_console
 from support.console.users import add_accounts
 from support.documents.clinic import (
@@ -30,7 +30,7 @@ from support.documents.clinic import (
     sign_all,
     waiting,
 )
-from support.documents.fhir_laboratory import NSI, laboratory, signed_report
+from support.documents.fhir_laboratory import NSI, documents_in, laboratory, signed_report
 from support.documents.samples import codes_in
 from support.memory.fhir_clinic import CLINIC, CLINICS, coded, directory, ref
 from support.memory.fhir_upgrade import verify
@@ -77,14 +77,6 @@ ROLE = {
     "code": [coded("35", NSI + "11.1002")],
 }
 ENDED_ROLE = ROLE | {"period": {"end": "2020-01-01"}}
-
-
-def documents_in(folder):
-    async def prepare(app) -> None:
-        send_documents(app, folder)
-        await load_dictionaries(app)
-
-    return prepare
 
 
 async def rejections(app) -> list[str]:
@@ -180,4 +172,4 @@ def test_departure_changes_only_a_result_without_a_copy(presence, is_changed) ->
     read = Observation(side=Side.EMIAS, kind="result", ref="r", version=1, doc=has_left)
     copy = SimpleNamespace(presence=presence)
     pair = SimpleNamespace(emias=SimpleNamespace(doc={}), gosuslugi=copy, rejection=None)
-    assert has_other_employment(pair, read) == is_changed
+    assert has_other_facts(pair, read) == is_changed

@@ -48,6 +48,7 @@ from medmost.features.federal.documents.edition_choice import (
 from medmost.features.federal.documents.rules.validator import Validator
 from medmost.mapping import load_mappings
 from medmost.mapping.doctor_marks import doctor_has_left, has_several_posts
+from medmost.mapping.document_facts import document_facts
 from medmost.mapping.local_codes import report_codes, row_codes
 from medmost.store.channels import documents
 from medmost.store.records import pairs
@@ -84,10 +85,11 @@ _FULL_NAME: Final = re.compile(
 
 
 class Wording(Enum):
-    """The templates that render a draft. Those of 0.10.0 stay, because signed files cannot be rewritten."""
+    """The templates that render a draft. Earlier ones stay, because signed files cannot be rewritten."""
 
     CURRENT = auto()
-    RELEASED = auto()
+    UNEXPLAINED = auto()  # until 0.12.0, without the title, the linked file and the rows' specimens
+    RELEASED = auto()  # 0.10.0
     RELEASED_BUILTIN = auto()
 
 
@@ -319,6 +321,7 @@ class DraftBuilder:
             number=number,
             systems=self._systems,
             created=created,
+            facts=document_facts(doc) if wording is Wording.CURRENT else None,
         )
         dictionaries = self._dictionaries(tx, codes_used(edition))
         clinic = str(record.get("organization_oid") or "")
@@ -329,7 +332,7 @@ class DraftBuilder:
             rendered = RenderedDocument(stored.file, used=used)
         else:
             titles = document_titles(self._kinds(), kind)
-            as_released = wording is not Wording.CURRENT
+            as_released = wording in (Wording.RELEASED, Wording.RELEASED_BUILTIN)
             rendered = render(edition, data, dictionaries, titles, clinic_codes, as_released=as_released)
         has_unconfirmed_defaults = (
             rendered.uses_assumed_values and edition.has_builtin_defaults and not self._defaults_confirmed

@@ -98,7 +98,10 @@ def _wordings(document: StoredDocument) -> Iterator[Wording]:
     The signed files of 0.10.0 have no source and cannot be rewritten, so its own wording is compared.
     """
     yield Wording.CURRENT
-    if document.contents.source is None and document.state is not DocumentState.UNSIGNED:
+    if document.state is DocumentState.UNSIGNED:
+        return
+    yield Wording.UNEXPLAINED
+    if document.contents.source is None:
         yield Wording.RELEASED
         if document.state in _SIGNED:  # the installation may have added its own templates since
             yield Wording.RELEASED_BUILTIN

@@ -7,6 +7,7 @@ from medmost.domain.record import Fields, Observation, Side
 from medmost.domain.results.corrections import keeps_wording
 from medmost.domain.states import DocumentState, Presence
 from medmost.mapping.doctor_marks import doctor_has_left
+from medmost.mapping.document_facts import document_facts
 from medmost.store.channels import documents
 from medmost.store.channels.documents import StoredDocument
 from medmost.store.records.pairs import PairRow
@@ -25,10 +26,12 @@ def record_doctor_change(work: WorkingSet, pair: Pair, previous: Fields | None) 
         pair.result.doctor_changed_at = work.now
 
 
-def has_other_employment(pair: Pair, read: Observation) -> bool:
-    """Return whether the doctor of an undelivered document has left or returned, which no field shows."""
+def has_other_facts(pair: Pair, read: Observation) -> bool:
+    """Return whether a read changes the record's next document in a way that no field shows."""
     if read.side is not Side.EMIAS or read.doc is None or pair.emias.doc is None:
         return False
+    if document_facts(read.doc) != document_facts(pair.emias.doc):
+        return True
     is_undelivered = pair.rejection is not None or pair.gosuslugi.presence != Presence.HERE
     return is_undelivered and doctor_has_left(read.doc) != doctor_has_left(pair.emias.doc)
 

@@ -15,6 +15,7 @@ from medmost.domain.results.marks import (
     headline,
     marked_name,
 )
+from medmost.mapping.document_facts import add_document_facts
 from medmost.systems.adapter.record import ADDED
 from medmost.systems.fhir.datatypes import (
     UnreadableError,
@@ -84,6 +85,7 @@ def diagnostic_report(
     set_category(doc, observations)
     _set_service(doc, graph.terms)
     _set_equipment(doc, observations, graph)
+    _attribute_specimens(doc, rows, collector.specimens, graph)
     performers = _set_performers(doc, graph)
     taken_at = effective(doc) or earliest_time(rows, specimens)
     context, details = add_context(rows, specimens, string(doc["code"], "text"), taken_at)
@@ -114,7 +116,7 @@ def diagnostic_report(
         if hidden:
             shared = msgspec.to_builtins(shared_note_digests(rows, specimens))
             stated["shared_notes"] = [list(part) for part in shared]
-        doc[ADDED] = {STATED: stated | ({"details": details} if details else {})}
+        doc.setdefault(ADDED, {})[STATED] = stated | ({"details": details} if details else {})
     remarks = _remark_lines(rows)
     lines += [*attached_lines, *remarks.values(), *note_lines(source, rows, specimens)]
     if is_incomplete or not all(findings):
@@ -188,6 +190,7 @@ class _Collector:
         self._omits = omits
         self._rows: list[ResultRow] = []
         self.observations: list[Doc] = []
+        self.specimens: dict[ResultRow, tuple[Doc, Doc]] = {}  # a row's reference, and its container
 
     def rows(self) -> list[ResultRow]:
         report = self._record.doc
@@ -253,6 +256,7 @@ class _Collector:
         row.derived_from = tuple(map(self._id_of, elements(observation, "derivedFrom")))
         if specimen := element(observation, "specimen"):
             row.specimen = read_specimen(specimen, container, self._record, self._graph)
+            self.specimens[row] = specimen, container
         if not is_group or row.value or row.remarks or "interpretation" in row.doc:
             self._rows.append(row)
         else:  # a heading has no row, but the mapping must still see any unknown members
@@ -338,14 +342,41 @@ def _set_equipment(doc: Doc, observations: list[Doc], graph: Graph) -> None:
             if name in entry
         ]
 
-    def specimen_name(reference: Doc, container: Doc) -> str:
-        return string(reference, "display") or label(
-            graph.terms.named(element(graph.resolve(reference, container) or {}, "type"))
-        )
-
     devices = dict.fromkeys(device_name(*entry, graph) for entry in references("device"))
     set_extension(doc, "device", ", ".join(filter(None, devices)))
     if specimens := elements(doc, "specimen"):
-        specimens[0]["display"] = specimen_name(specimens[0], doc)
-    elif len(names := {specimen_name(*entry) for entry in references("specimen")}) == 1:
+        specimens[0]["display"] = _specimen_name(specimens[0], doc, graph)
+    elif len(names := {_specimen_name(*entry, graph) for entry in references("specimen")}) == 1:
         doc["specimen"] = [{"display": names.pop()}]
+
+
+def _specimen_name(reference: Doc, container: Doc, graph: Graph) -> str:
+    specimen = graph.resolve(reference, container) or {}
+    return string(reference, "display") or label(graph.terms.named(element(specimen, "type")))
+
+
+def _attribute_specimens(
+    doc: Doc, rows: list[ResultRow], references: dict[ResultRow, tuple[Doc, Doc]], graph: Graph
+) -> None:
+    """State each row's specimen for the document, unless the report's first one applies to all of them."""
+    entries = elements(doc, "specimen")
+    listed = [
+        (specimen, _specimen_name(entry, doc, graph))
+        for entry in entries
+        if (specimen := graph.resolve(entry, doc) or {}).get("status") != "entered-in-error"
+    ]
+    # A specimen that was found unfit has been replaced if the report lists another one.
+    usable = [entry for entry in listed if entry[0].get("status") != "unsatisfactory"] or listed
+    kinds = list(dict.fromkeys(name for _, name in usable if name))
+    names = []
+    for row in rows:
+        name = ""
+        if own := next((references[entry] for entry in (row, *row.ancestors) if entry in references), None):
+            target = graph.resolve(*own)
+            name = next((text for other, text in listed if target and other is target), "")
+            name = name or _specimen_name(*own, graph)
+        names.append(name or (kinds[0] if len(kinds) == 1 else ""))
+    first = string(entries[0], "display") if entries else ""
+    if any(name != first for name in (*names, *kinds)):
+        all_kinds = list(dict.fromkeys(filter(None, (*kinds, *names))))
+        add_document_facts(doc, specimens=names, listed_specimens=all_kinds)

@@ -36,6 +36,7 @@ _DERIVED_FIELD_TITLES: Final = {
     "postal_code": _("postal code"),
     "system": _("system number"),
     "at": _("document time"),
+    "specimens[0].name": _("specimen"),
 }
 
 
@@ -71,6 +72,7 @@ def document_data(
     number: DocumentNumber,
     systems: Mapping[str, str],
     created: datetime,
+    facts: Mapping[str, Any] | None = None,
 ) -> dict[str, dict[str, Any]]:
     """Return the data sections that templates use.
 
@@ -78,6 +80,8 @@ def document_data(
         systems: A mapping from an organization's OID to its system number.
         created: The time at which the document is generated. РЭМД checks it against the validity periods of
             the edition and of the certificates, so it must not be the date of an old record.
+        facts: See `mapping.document_facts`. None omits everything that release 0.12.0 did not state, so that
+            its files can be recognized.
     """
     oid = parent_oid(record.get("organization_oid"))
     clinic = dict(organization or {})
@@ -85,6 +89,7 @@ def document_data(
     region = _REGION.search(f"{oid}.")
     postal_code = _POSTAL_CODE.search(address)
     department = record.get("organization_oid")
+    explanations = _explanations(record, facts or {})
     return {
         "record": dict(record),
         "patient": {**dict.fromkeys(_PATIENT_FIELDS), **holder.policy, "id": holder.id},
@@ -103,7 +108,24 @@ def document_data(
             "number": number.number,
             "at": record.get(edition.at),
             "created": created.isoformat(timespec="minutes"),
+            **(dict.fromkeys(explanations) if facts is None else explanations),
         },
+    }
+
+
+def _explanations(record: Fields, facts: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the values that tell a reader what was examined."""
+    by_row = facts.get("specimens", [])
+    if len(by_row) != len(record.get("observations") or ()):  # the copy retains rows that the record has lost
+        by_row = [""] * len(record.get("observations") or ())
+    names = dict.fromkeys([*facts["listed_specimens"], *by_row]) if "listed_specimens" in facts else ()
+    specimens = [
+        {"name": name, "rows": [index for index, own in enumerate(by_row) if own == name]} for name in names
+    ]
+    return {
+        "title": record.get("title"),
+        "has_file": bool(record.get("document_url")) or None,
+        "specimens": specimens or None,
     }
 
 

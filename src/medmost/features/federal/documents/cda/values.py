@@ -50,6 +50,9 @@ class Value:
     def __eq__(self, other: object) -> bool:
         return bool(self.value == (other.value if isinstance(other, Value) else other))
 
+    def __contains__(self, item: object) -> bool:
+        return item in (self.value or ())
+
     def __hash__(self) -> int:
         return hash(self.path)
 

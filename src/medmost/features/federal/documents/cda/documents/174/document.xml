@@ -38,6 +38,7 @@
     <text>
       {% if record.observations %}{% for test in record.observations %}<paragraph>{{ narrative.result(test) }}</paragraph>{% endfor %}{% endif %}
       {% for line in record.conclusion | lines %}<paragraph>{{ line }}</paragraph>{% endfor +%}
+      {% include "references.xml" %}
     </text>
     {% block protocol_number scoped %}
     <entry>{% call header.fact("8024") %}<value xsi:type="ST">{{ document.set }}</value>{% endcall %}</entry>

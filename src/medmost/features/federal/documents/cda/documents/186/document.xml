@@ -4,7 +4,12 @@
 {% import "narrative.xml" as narrative with context %}
 {% macro event_time() %}<effectiveTime value="{{ document.at | time }}"/>{% endmacro %}
 {% macro taken() %}<effectiveTime value="{{ record.taken_at | time }}"/>{% endmacro %}
-{% macro specimen_id() %}<id root="{{ organization.system }}.66" extension="{{ document.set }}-1"/>{% endmacro %}
+{% macro specimen_id(number) %}<id root="{{ organization.system }}.66" extension="{{ document.set }}-{{ number }}"/>{% endmacro %}
+{# Each row refers to its own specimen. One without a name stands for the rows whose specimen is unknown. #}
+{% set specimens = document.specimens | list if document.specimens else [{"name": record.specimen}] %}
+{% macro specimen_of(row) %}
+{% for specimen in specimens if not document.specimens or row in specimen.rows %}{{ specimen_id(specimens.index(specimen) + 1) }}{% endfor %}
+{% endmacro %}
 {% macro device() %}
 <participant typeCode="DEV">
   {% if record.device %}
@@ -24,7 +29,7 @@
 {% endmacro %}
 
 {# A number whose unit has no certain code is sent as text, in the laboratory's own words. #}
-{% macro observation(test) %}
+{% macro observation(test, row) %}
 {% set has_range = test.unit and (test.low | is_number or test.high | is_number) %}
 {% set has_unit = (test.value | is_number or has_range) and has_code_of("1.2.643.5.1.13.13.11.1358", test.unit) %}
 {% set flag = test.flag and test.flag | lookup({"normal": "N", "low": "L", "high": "H", "abnormal": "A"}) %}
@@ -42,7 +47,7 @@
   {% else %}
   <interpretationCode nullFlavor="NI"/>
   {% endif %}
-  <specimen><specimenRole>{{ specimen_id() }}</specimenRole></specimen>
+  <specimen><specimenRole>{{ specimen_of(row) }}</specimenRole></specimen>
   <performer><assignedEntity>{{ header.doctor_id() }}</assignedEntity></performer>
   {% call device() %}{% endcall %}
   {% if has_range and has_unit %}
@@ -66,22 +71,29 @@
 <component><structuredBody>
   <component><section>
     {% call header.section("SPECIMENS") %}Исследованные материалы{% endcall %}
-    <text>{{ record.specimen }}</text>
+    <text>{{ specimens | map(attribute="name") | select | join("; ") }}</text>
     <entry><organizer classCode="CLUSTER" moodCode="EVN">
       <statusCode code="completed"/>
       {{ taken() }}
+      {# A specimen cannot be listed here without a code. Only the first one must have it. #}
+      {% for specimen in specimens %}
+      {% set is_first = loop.first %}
+      {% set specimen_code %}{% block specimen scoped %}{% if is_first or (specimen.name and has_code_of("1.2.643.5.1.13.13.99.2.1019", specimen.name)) %}<code {{ code_of("1.2.643.5.1.13.13.99.2.1019", specimen.name) }}/>{% endif %}{% endblock %}{% endset %}
+      {% if specimen_code %}
       <component><procedure classCode="PROC" moodCode="EVN">
         <code nullFlavor="NI"/>
         <statusCode code="completed"/>
         {{ taken() }}
         <specimen><specimenRole>
-          {{ specimen_id() }}
+          {{ specimen_id(loop.index) }}
           <specimenPlayingEntity classCode="ENT" determinerCode="INSTANCE">
-            {% block specimen %}<code {{ code_of("1.2.643.5.1.13.13.99.2.1019", record.specimen) }}/>{% endblock %}
+            {{ specimen_code }}
             <quantity nullFlavor="NI"/>
           </specimenPlayingEntity>
         </specimenRole></specimen>
       </procedure></component>
+      {% endif %}
+      {% endfor %}
     </organizer></entry>
   </section></component>
   <component><section>
@@ -104,8 +116,10 @@
     {% endblock %}
     {% else %}
     <text>
+      {% if document.title %}<paragraph>{{ document.title }}</paragraph>{% endif %}
       {% for test in record.observations %}<paragraph>{{ narrative.result(test) }}</paragraph>{% endfor %}
       {% if record.conclusion %}{% for line in record.conclusion | lines %}<paragraph>{{ line }}</paragraph>{% endfor %}{% endif %}
+      {% include "references.xml" %}
     </text>
     <entry><organizer classCode="CLUSTER" moodCode="EVN">
       <statusCode code="completed"/>
@@ -113,8 +127,9 @@
         <code nullFlavor="OTH"><originalText>Отдельные лабораторные тесты</originalText></code>
         <statusCode code="completed"/>
         {# Every row is in the text above. The rules require at least one entry, with a federal code and a value. #}
-        {% for test in record.observations if test.value and has_code("1.2.643.5.1.13.13.11.1080", test.code) %}
-        <component>{{ observation(test) }}</component>
+        {% set rows = record.observations | list %}
+        {% for test in rows if test.value and has_code("1.2.643.5.1.13.13.11.1080", test.code) %}
+        <component>{{ observation(test, rows.index(test)) }}</component>
         {% else %}
         {# No row qualifies, so report the code or the value that each row is missing. #}
         {% for test in record.observations %}{{ code("1.2.643.5.1.13.13.11.1080", test.code) }}{{ test.value }}{% endfor %}

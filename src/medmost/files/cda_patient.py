@@ -1,4 +1,4 @@
-"""Read the patient under whom a document (СЭМД, CDA R2) is registered."""
+"""Read the patient and the clinic under which a document (СЭМД, CDA R2) is registered."""
 
 import re
 from typing import Final
@@ -16,8 +16,18 @@ _PATHS: Final = {
 }
 
 
+def _parse(file: bytes) -> etree._Element:
+    return etree.fromstring(file, etree.XMLParser(resolve_entities=False, no_network=True))
+
+
+def clinic_in(file: bytes) -> str:
+    """Return the OID of a document's subdivision, or else that of its organization."""
+    identifier = _parse(file).find("{*}custodian/{*}assignedCustodian/*/{*}id")
+    return "" if identifier is None else str(identifier.get("extension") or identifier.get("root", ""))
+
+
 def patient_of(file: bytes) -> Person:
-    root = etree.fromstring(file, etree.XMLParser(resolve_entities=False, no_network=True))
+    root = _parse(file)
     stated = {name: str(root.xpath(f"normalize-space({_ROLE}/{path})")) for name, path in _PATHS.items()}
     born = stated["birth_date"]
     canonical = {

@@ -2,7 +2,8 @@
 
 from typing import Any
 
-from medmost.domain.record import Doc
+from medmost.domain.record import Doc, Fields
+from medmost.mapping.document_facts import document_facts
 
 
 def has_several_posts(doc: Doc) -> bool:
@@ -15,11 +16,24 @@ def doctor_has_left(doc: Doc) -> bool:
     return _has_doctor_with(doc, "has-left")
 
 
+def preferred_signer(doc: Doc | None) -> Fields:
+    """Return the fields of the doctor who signs, or nothing if the record's own fields describe the signer."""
+    if not (signer := document_facts(doc).get("signer")):
+        return {}
+    values = {entry.get("url"): entry.get("valueString") for entry in _objects(signer, "extension")}
+    parts = ("last-name", "first-name", "patronymic", "post")
+    return {f"doctor_{part.replace('-', '_')}": values.get(f"urn:medmost:{part}") for part in parts} | {
+        "doctor_snils": signer.get("identifier", {}).get("value"),
+        "doctor_name": signer.get("display"),
+    }
+
+
 def _has_doctor_with(doc: Doc, name: str) -> bool:
     actors = [performer.get("actor") for performer in _objects(doc, "performer")]
+    signer = document_facts(doc).get("signer")
     return any(
         extension.get("url") == f"urn:medmost:{name}"
-        for doctor in (*_objects(doc, "resultsInterpreter"), *actors)
+        for doctor in ([signer] if signer else [*_objects(doc, "resultsInterpreter"), *actors])
         for extension in _objects(doctor, "extension")
     )
 

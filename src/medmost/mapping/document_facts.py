@@ -16,6 +16,9 @@ def document_facts(doc: Doc | None) -> dict[str, Any]:
 
     - `specimens`: the specimen of each row, or "" if it is unknown. The field `specimen` then does not apply.
     - `listed_specimens`: all specimens of such a result.
+    - `signer`: the reference to the doctor who signs, if the fields describe another person or post.
+    - `employers`: the OIDs of the signer's employers, unless the signer works at the record's clinic.
+    - `performers`: the OID and the name of each organization, if one of them is not the employer.
     """
     added = (doc or {}).get(ADDED)
     return added.get(_MEMBER, {}) if isinstance(added, dict) else {}
@@ -25,3 +28,9 @@ def add_document_facts(doc: Doc, **facts: Any) -> None:
     """Store the facts that are not empty."""
     if stated := {name: value for name, value in facts.items() if value}:
         doc.setdefault(ADDED, {}).setdefault(_MEMBER, {}).update(stated)
+
+
+def sole_employer(doc: Doc | None) -> str:
+    """Return the OID of the signer's only employer, unless that is the record's own clinic."""
+    employers = document_facts(doc).get("employers", ())
+    return employers[0] if len(employers) == 1 else ""

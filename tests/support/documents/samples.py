@@ -16,11 +16,11 @@ from medmost.features.federal.documents.cda.template_data import (
     PolicyHolder,
     document_data,
     document_titles,
-    parent_oid,
 )
 from medmost.features.federal.documents.dictionaries.model import Dictionary
 from medmost.features.federal.documents.dictionaries.readers import read_dictionaries
 from medmost.mapping import load_mappings
+from medmost.mapping.local_codes import parent_oid
 from medmost_stand.official import write_dictionaries
 
 NSI = "1.2.643.5.1.13.13."

@@ -25,7 +25,7 @@ from medmost.sync.matching.erased_sets import retain_set
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.indexes.clinics import known_clinic
 from medmost.sync.pairs.patients.erased_pairs import check_later
-from medmost.sync.pairs.registered_documents import registry_entries
+from medmost.sync.pairs.registered_documents import published_clinic, registry_entries
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.sync.pairs.working_set import WorkingSet
@@ -61,7 +61,8 @@ def _describe(work: WorkingSet, row: PairRow) -> ErasedCopy:
     copy = pair.gosuslugi
     is_manual = needs_operator(pair, work.context.declared_kind(pair.kind), row.state, row.behind, work.now)
     entries = registry_entries(work, row)
-    return ErasedCopy(pair.kind, copy.ref or "", copy.version, known_clinic(work.tx, row), entries, is_manual)
+    clinic = published_clinic(work.tx, work.context, pair) or known_clinic(work.tx, row)
+    return ErasedCopy(pair.kind, copy.ref or "", copy.version, clinic, entries, is_manual)
 
 
 def erase(

@@ -22,7 +22,7 @@ from medmost.store.records.patients.erased_records import ErasedRecordId
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.indexes.clinics import known_clinic
-from medmost.sync.pairs.registered_documents import registry_entries
+from medmost.sync.pairs.registered_documents import published_clinic, registry_entries
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.sync.pairs.working_set import WorkingSet
@@ -50,7 +50,7 @@ def retain_set(work: WorkingSet, row: PairRow, *, is_wrong: bool) -> None:
         content = SetContent.CANCELLATION if is_cancelled(kind, pair.gosuslugi) else SetContent.RECORD
     is_current = content is SetContent.RECORD or is_cancelled(kind, pair.emias)
     made_from = pair.emias.version if is_current and not is_wrong else -1
-    clinic = known_clinic(work.tx, row) or (earlier.clinic if earlier else "")
+    clinic = published_clinic(work.tx, work.context, pair) or known_clinic(work.tx, row)
     retained = ErasedSet(version, content, pair.emias.ref, made_from, registry_entries(work, row), clinic)
     record = ErasedRecordId(pair.kind, Side.GOSUSLUGI.value, str(pair.id), None, retained)
     erased_records.add(work.tx, work.context.cipher, row.patient_index, [record])

@@ -15,11 +15,14 @@ from medmost.domain.record import Fields, Observation, Side
 from medmost.domain.results.pair_part import RegistryEntry
 from medmost.domain.states import DocumentState, Hold, Presence
 from medmost.domain.visibility import is_ended_document
+from medmost.files.cda_patient import clinic_in
 from medmost.mapping.doctor_marks import doctor_has_left
 from medmost.store.channels import documents
 from medmost.store.channels.documents import StoredDocument
 from medmost.store.records.pairs import PairRow
 from medmost.store.records.reads import rechecks
+from medmost.store.transaction import Transaction
+from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.working_set import WorkingSet
 
 
@@ -41,6 +44,15 @@ def registry_entries(work: WorkingSet, row: PairRow) -> tuple[RegistryEntry, ...
     erased = row.pair.ownership.erased_copy or row.pair.result.erased_set
     stored = (RegistryEntry(item.contents.emdr_id, item.uid) for item in registered_versions(work, row))
     return (*(erased.documents if erased else ()), *stored)
+
+
+def published_clinic(tx: Transaction, context: Context, pair: Pair) -> str:
+    """Return the OID of the clinic that is in the ID of a record's set, or "" if none was registered."""
+    published = (DocumentState.REGISTERED, DocumentState.WITHDRAWN)
+    for document in reversed(documents.of_pair(tx, context.cipher, pair.id)):
+        if document.state in published:
+            return clinic_in(document.contents.file)
+    return pair.result.erased_set.clinic if pair.result.erased_set else ""
 
 
 def registry_numbers(work: WorkingSet, row: PairRow) -> list[str]:

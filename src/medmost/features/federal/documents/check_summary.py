@@ -6,7 +6,6 @@ from collections.abc import Sequence
 import orjson
 
 from medmost.features.federal.documents.cda.coder import UncodedValue
-from medmost.features.federal.documents.cda.template_data import parent_oid
 from medmost.features.federal.documents.dictionaries.own_codes import OwnCodes
 from medmost.features.federal.documents.drafts import Draft
 from medmost.features.federal.documents.schemas import (
@@ -16,6 +15,7 @@ from medmost.features.federal.documents.schemas import (
     RuleViolation,
     TextCount,
 )
+from medmost.mapping.local_codes import parent_oid
 from medmost.translation import Message
 
 

@@ -34,7 +34,6 @@ from medmost.features.federal.documents.cda.template_data import (
     PolicyHolder,
     document_data,
     document_titles,
-    parent_oid,
 )
 from medmost.features.federal.documents.cda.times import parse_timestamp
 from medmost.features.federal.documents.dictionaries.loader import DictionaryCache
@@ -46,17 +45,18 @@ from medmost.features.federal.documents.edition_choice import (
     EditionCatalog,
 )
 from medmost.features.federal.documents.rules.validator import Validator
+from medmost.files.cda_patient import clinic_in
 from medmost.mapping import load_mappings
-from medmost.mapping.doctor_marks import doctor_has_left, has_several_posts
-from medmost.mapping.document_facts import document_facts
-from medmost.mapping.local_codes import report_codes, row_codes
+from medmost.mapping.doctor_marks import doctor_has_left, has_several_posts, preferred_signer
+from medmost.mapping.document_facts import document_facts, sole_employer
+from medmost.mapping.local_codes import parent_oid, report_codes, row_codes
 from medmost.store.channels import documents
 from medmost.store.records import pairs
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.document_cards import current_card
-from medmost.sync.pairs.registered_documents import header_of
+from medmost.sync.pairs.registered_documents import header_of, published_clinic
 from medmost.systems.fhir.normalize.patient import type_by_number
 from medmost.translation import Message, join
 from medmost.translation import gettext as _
@@ -74,6 +74,10 @@ _HAS_LEFT: Final = _(
     "the doctor has left the clinic and cannot sign; to send the document, name another doctor in the record"
 )
 _FORMER_DOCTOR: Final = DataProblem("", *_HAS_LEFT)
+_WORKS_ELSEWHERE: Final = _(
+    "the doctor works at several clinics, and the record names none of them; name the clinic in the record, "
+    "or refer to the PractitionerRole instead of the Practitioner"
+)
 
 SIGNER_ROLES_OID: Final = "1.2.643.5.1.13.13.99.2.368"
 """The OID of the dictionary of signer roles."""
@@ -104,7 +108,7 @@ class Draft(msgspec.Struct, frozen=True):
     problems: tuple[DataProblem, ...]
     ready: bool  # the record is final, so its document can be signed
     cancels: bool  # this version cancels a registered document
-    clinic: str = ""  # the OID of the record's clinic or branch
+    clinic: str = ""  # the OID of the clinic or branch whose own codes apply
     header: Fields | None = None  # see `DocumentContents.header`
     uncoded: tuple[UncodedValue, ...] = ()
     used: TemplateInput = TemplateInput()
@@ -295,6 +299,15 @@ class DraftBuilder:
         kind = row.pair.kind
         doc, source = self._source_of(tx, row)
         record = with_doctor_names(_empty_record(kind) | source | (sent_fields or {}))
+        signed = stored if signed_edition else None
+        signer = preferred_signer(doc)
+        # A file that another performer has signed is not signed again only because a doctor is preferred.
+        if signed is None or _digits(signed.doctor) == _digits(signer.get("doctor_snils")):
+            record |= signer
+        clinic = str(record.get("organization_oid") or sole_employer(doc))
+        kept = published_clinic(tx, self._context, row.pair) if version > 1 else ""
+        kept = clinic_in(signed.file) if signed else kept
+        employer = record["organization_oid"] = _clinic_of_document(doc, record, kept)
         created = self._time(created_at)
         registered = documents.registered_edition(tx, row.pair.id) if version > 1 else None
         edition = self.editions.get(signed_edition or "")
@@ -324,7 +337,6 @@ class DraftBuilder:
             facts=document_facts(doc) if wording is Wording.CURRENT else None,
         )
         dictionaries = self._dictionaries(tx, codes_used(edition))
-        clinic = str(record.get("organization_oid") or "")
         clinic_codes = ClinicCodes(self.own_codes.of_clinic(clinic), _foreign_codes(doc, record, source))
         inputs = self._digest_of_inputs(edition, data, dictionaries, clinic_codes, wording)
         if stored is not None and stored.source and stored.inputs == _digest_with_file(inputs, stored.file):
@@ -337,18 +349,19 @@ class DraftBuilder:
         has_unconfirmed_defaults = (
             rendered.uses_assumed_values and edition.has_builtin_defaults and not self._defaults_confirmed
         )
-        problems = (
-            (_FORMER_DOCTOR,)
-            if not has_signature and doctor_has_left(doc)
-            else _with_reason_for_post(rendered.problems, doc, record)
-            or self._date_errors(tx, edition, rendered.body)
-        )
+        if not has_signature and doctor_has_left(doc):
+            problems: tuple[DataProblem, ...] = (_FORMER_DOCTOR,)
+        elif employer is None and "employers" in document_facts(doc):
+            problems = (DataProblem("organization_oid", *_WORKS_ELSEWHERE),)
+        else:
+            problems = _with_reason_for_post(rendered.problems, doc, record)
+            problems = problems or self._date_errors(tx, edition, rendered.body)
         doctor = " ".join(str(record[name]) for name in _DOCTOR_NAME_FIELDS if record.get(name))
         return Draft(
             edition=edition.number,
             number=number,
             body=b"" if problems else rendered.body,
-            doctor=re.sub(r"\D", "", str(record.get("doctor_snils") or "")),
+            doctor=_digits(record.get("doctor_snils")),
             doctor_name=doctor,
             problems=problems,
             ready=edition.is_ready(record),
@@ -473,6 +486,18 @@ def _empty_record(kind: str) -> Fields:
     """Return the built-in fields without values. Templates read them even if a mapping has removed them."""
     builtin = load_mappings().get(kind)
     return dict.fromkeys(field.name for field in builtin.rule.fields) if builtin else {}
+
+
+def _digits(snils: object) -> str:
+    return re.sub(r"\D", "", str(snils or ""))
+
+
+def _clinic_of_document(doc: Doc, record: Fields, kept: str) -> str | None:
+    """Return the OID of the signer's employer. `kept` is the clinic that the ID of the set already has."""
+    own = record.get("organization_oid")
+    employers = document_facts(doc).get("employers", [own])
+    chosen = own if parent_oid(own) in map(parent_oid, employers) else sole_employer(doc) or None
+    return kept if kept and parent_oid(kept) != parent_oid(chosen) else chosen
 
 
 def with_doctor_names(record: Fields) -> Fields:

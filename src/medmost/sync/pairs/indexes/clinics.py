@@ -10,6 +10,8 @@ from typing import TYPE_CHECKING, Final
 from medmost.domain.record import BOTH
 from medmost.domain.rollout.double_entry import organization
 from medmost.domain.states import PairState
+from medmost.mapping.document_facts import sole_employer
+from medmost.mapping.later_fields import DOCUMENT_FIELDS
 from medmost.store import settings
 from medmost.store.records.indexes import clinics as record_clinics
 from medmost.store.records.pairs import PairRow
@@ -44,7 +46,9 @@ def index_clinics(tx: Transaction, rows: Iterable[PairRow]) -> None:
 def clinic_of(row: PairRow) -> str:
     """Return the OID of the record's clinic, or an empty string if neither side specifies it."""
     side_fields = (row.pair.side(side).current or row.pair.side(side).baseline for side in reversed(BOTH))
-    return next((clinic for fields in side_fields if (clinic := organization(fields))), "")
+    stated = next((clinic for fields in side_fields if (clinic := organization(fields))), "")
+    # A record that names only its doctor is sent in the name of the doctor's employer.
+    return stated or (sole_employer(row.pair.emias.doc) if row.pair.kind in DOCUMENT_FIELDS else "")
 
 
 def known_clinic(tx: Transaction, row: PairRow) -> str:

@@ -6,7 +6,7 @@ from medmost.domain.pair import Pair
 from medmost.domain.record import Fields, Observation, Side
 from medmost.domain.results.corrections import keeps_wording
 from medmost.domain.states import DocumentState, Presence
-from medmost.mapping.doctor_marks import doctor_has_left
+from medmost.mapping.doctor_marks import doctor_has_left, preferred_signer
 from medmost.mapping.document_facts import document_facts
 from medmost.store.channels import documents
 from medmost.store.channels.documents import StoredDocument
@@ -51,7 +51,8 @@ def compare_doctors(work: WorkingSet, row: PairRow) -> None:
     registered = [document for document in versions if document.state is DocumentState.REGISTERED]
     if not registered or any(_is_next_version(document, pair) for document in versions):
         return
-    is_same_doctor = _digits(registered[-1].contents.doctor) == _snils_in(source)
+    signers = (_snils_in(source), _snils_in(source | preferred_signer(pair.emias.doc)))
+    is_same_doctor = _digits(registered[-1].contents.doctor) in signers
     # A file from EMIAS can have another signer than its record names.
     if is_same_doctor or registered[-1].made_at > pair.result.doctor_changed_at:
         pair.result.doctor_changed_at = 0.0

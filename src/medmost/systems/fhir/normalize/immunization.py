@@ -17,7 +17,12 @@ from medmost.systems.fhir.graph import ENCOUNTER, Graph, Normalized
 from medmost.systems.fhir.identifiers import value_of
 from medmost.systems.fhir.normalize.episodes import query_of
 from medmost.systems.fhir.normalize.observations import value_text
-from medmost.systems.fhir.normalize.participants import PRIVATE, clinic_of, describe_doctor, set_extension
+from medmost.systems.fhir.normalize.participants import (
+    PRIVATE,
+    clinic_of,
+    describe_participants,
+    set_extension,
+)
 from medmost.systems.fhir.terminology import VACCINE_GROUPS, VACCINES, Terminology, code_in, with_code_first
 
 CARD = f"{PRIVATE}card"
@@ -81,7 +86,8 @@ def _set_performers(doc: Doc, graph: Graph) -> None:
     if actors and actors[0].get("type") == "Organization":
         performers.insert(0, {"actor": {}})  # the mapping reads the doctor from the first entry
     elif actors:
-        describe_doctor(actors[0], doc, graph, element(doc, "location"))
+        organizations = [actor for actor in actors if actor.get("type") == "Organization"]
+        describe_participants(actors, [element(doc, "location"), *organizations], doc, graph)
 
 
 def _set_case(doc: Doc, graph: Graph) -> None:

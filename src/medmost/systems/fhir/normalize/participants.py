@@ -3,7 +3,11 @@
 The results are stored in the `urn:medmost:` extensions that the mappings read. A server can also set them.
 """
 
+import re
+
 from medmost.domain.record import Doc
+from medmost.mapping.document_facts import add_document_facts
+from medmost.mapping.local_codes import parent_oid
 from medmost.systems.fhir.contacts import current_name, full_name, name_parts
 from medmost.systems.fhir.datatypes import copied, element, elements, has_ended, label, period_days, string
 from medmost.systems.fhir.graph import Graph
@@ -13,6 +17,8 @@ from medmost.systems.fhir.terminology import POSTS, code_in
 PRIVATE = "urn:medmost:"
 _SEVERAL_POSTS = "several-posts"
 _HAS_LEFT = "has-left"
+_PHYSICIAN = re.compile(r"\bврач\b", re.IGNORECASE)
+_MAX_DEPARTMENT_DEPTH = 4
 
 
 def set_extension(owner: Doc, name: str, value: str) -> None:
@@ -54,12 +60,91 @@ def describe_doctor(doctor: Doc, container: Doc, graph: Graph, clinic: Doc | Non
     if not posts and not roles:
         roles = _last_held(stored)
         posts = _posts_of(roles)
-    if len(posts) > 1 and (oid := string(element(clinic or {}, "identifier"), "value")):
+    if len(posts) > 1 and (oid := _oid(clinic or {})):
         posts = _posts_at(oid, roles, container, graph) or posts
     if len(posts) == 1:
         set_extension(doctor, "post", posts.pop())
     else:
         set_extension(doctor, _SEVERAL_POSTS, ", ".join(sorted(posts)))
+
+
+def describe_participants(people: list[Doc], organizations: list[Doc], doc: Doc, graph: Graph) -> None:
+    """Describe the first person, whom the fields name, and choose the signer and the clinic of the document.
+
+    The record's own clinic must be the first of the `organizations` that have an OID.
+    """
+    oids = [oid for entry in organizations if (oid := _oid(entry))]
+    candidates = [copied(entry) for entry in people if entry.get("type", "Practitioner") == "Practitioner"]
+    describe_doctor(people[0], doc, graph, {"identifier": {"value": oids[0]}} if oids else None)
+    if not (candidates and graph.terms.table(POSTS)):  # no document can be made
+        return
+    described = []
+    for person in candidates:
+        employers = _employers(person, oids, doc, graph)
+        describe_doctor(person, doc, graph, {"identifier": {"value": employers[0]}} if employers else None)
+        described.append((person, employers))
+        if _is_available_physician(person, graph):
+            break
+    else:
+        person, employers = described[0]
+    performers = [
+        [_oid(entry), name] for entry in organizations if (name := organization_name(entry, doc, graph))
+    ]
+    is_outside = any(parent_oid(oid) not in map(parent_oid, employers) for oid, _ in performers)
+    add_document_facts(
+        doc,
+        signer=person != people[0] and person,
+        employers=employers != oids[:1] and employers,
+        performers=is_outside and performers,
+    )
+
+
+def organization_name(reference: Doc, container: Doc, graph: Graph) -> str:
+    if reference.get("type") != "Organization":
+        return ""
+    return string(reference, "display") or string(graph.resolve(reference, container) or {}, "name")
+
+
+def _oid(reference: Doc) -> str:
+    return string(element(reference, "identifier"), "value")
+
+
+def _is_available_physician(person: Doc, graph: Graph) -> bool:
+    """Return whether a described person has a doctor's post, and can sign."""
+    marks = {string(entry, "url"): string(entry, "valueString") for entry in elements(person, "extension")}
+    posts = (marks.get(PRIVATE + "post") or marks.get(PRIVATE + _SEVERAL_POSTS, "")).split(", ")
+    is_physician = any(_PHYSICIAN.search(graph.terms.name(POSTS, post)) for post in posts)
+    return is_physician and "identifier" in person and PRIVATE + _HAS_LEFT not in marks
+
+
+def _employers(doctor: Doc, oids: list[str], container: Doc, graph: Graph) -> list[str]:
+    """Return the record's organization at which a doctor works, or else all the doctor's employers."""
+    role = _role(doctor, container, graph)
+    stated = _employer_of(role, container, graph)
+    if oids and parent_oid(stated) == parent_oid(oids[0]):
+        return oids[:1]
+    person = _person(doctor, container, graph) if doctor.get("type") else {}
+    is_stored = "lastUpdated" in element(person, "meta")
+    stored = graph.referrers("PractitionerRole", "practitioner", person) if is_stored else []
+    roles = [entry for entry in stored if _is_current(entry, graph)] or _last_held(stored)
+    known = {_employer_of(entry, container, graph) for entry in (*roles, role) if entry} or {""}
+    if own := [oid for oid in oids if parent_oid(oid) in map(parent_oid, known)]:
+        return own[:1]
+    if oids and not stated and "" in known:  # that post may be at the record's organization
+        return oids[:1]
+    named = {stated} if stated else known - {""}
+    return sorted(named if len(named) == 1 else {parent_oid(oid) or "" for oid in named})
+
+
+def _employer_of(role: Doc, container: Doc, graph: Graph) -> str:
+    """Return the OID of a role's organization. A department without one is known by its clinic's."""
+    employer = copied(element(role, "organization"))
+    for _ in range(_MAX_DEPARTMENT_DEPTH):
+        identify(employer, container, graph, "Organization")
+        if _oid(employer):
+            break
+        employer = copied(element(graph.resolve(employer, container) or {}, "partOf"))
+    return _oid(employer)
 
 
 def current_posts(doctor: Doc, container: Doc, graph: Graph, clinic: Doc) -> set[str]:
@@ -69,7 +154,7 @@ def current_posts(doctor: Doc, container: Doc, graph: Graph, clinic: Doc) -> set
         stored = graph.referrers("PractitionerRole", "practitioner", person)
         roles = [role for role in stored if _is_current(role, graph)]
     posts = _posts_of(roles)
-    if len(posts) > 1 and (oid := string(element(clinic, "identifier"), "value")):
+    if len(posts) > 1 and (oid := _oid(clinic)):
         return _posts_at(oid, roles, container, graph) or posts
     return posts
 
@@ -86,12 +171,7 @@ def _last_held(roles: list[Doc]) -> list[Doc]:
 
 def _posts_at(oid: str, roles: list[Doc], container: Doc, graph: Graph) -> set[str]:
     """Return the posts at a clinic, or else those at its parent organization or at its own branches."""
-    employed = []
-    for role in roles:
-        employer = copied(element(role, "organization"))
-        identify(employer, container, graph, "Organization")
-        if employer_oid := string(element(employer, "identifier"), "value"):
-            employed.append((employer_oid, role))
+    employed = [(_employer_of(role, container, graph), role) for role in roles]
     return _posts_of([role for other, role in employed if other == oid]) or _posts_of(
         [role for other, role in employed if oid.startswith(f"{other}.0.") or other.startswith(f"{oid}.0.")]
     )

@@ -54,7 +54,13 @@ from medmost.systems.fhir.normalize.observations import (
     row_of,
 )
 from medmost.systems.fhir.normalize.owners import MAX_PANEL_DEPTH
-from medmost.systems.fhir.normalize.participants import clinic_of, describe_doctor, device_name, set_extension
+from medmost.systems.fhir.normalize.participants import (
+    clinic_of,
+    describe_participants,
+    device_name,
+    organization_name,
+    set_extension,
+)
 from medmost.systems.fhir.normalize.references import identify
 from medmost.systems.fhir.normalize.specimen_conditions import condition_digests, condition_lines
 from medmost.systems.fhir.normalize.vocabulary import absence_reason, answer
@@ -319,17 +325,14 @@ def _set_performers(doc: Doc, graph: Graph) -> list[str]:
     clinic = copied(clinic_of(performers or interpreters, doc, graph))
     doctors = [*interpreters, *(copied(entry) for entry in performers if entry.get("type") != "Organization")]
     doctors.sort(key=lambda entry: entry.get("type") == "Organization")
+    organizations = [entry for entry in performers if entry.get("type") == "Organization"]
     if doctors:
-        describe_doctor(doctors[0], doc, graph, clinic)
+        describe_participants(doctors, organizations or [clinic or {}], doc, graph)
         doc["resultsInterpreter"] = doctors
     if clinic:
         doc["performer"] = [clinic, *(entry for entry in performers if entry != clinic)]
         return []
-    organizations = [entry for entry in performers if entry.get("type") == "Organization"]
-    names = (
-        string(entry, "display") or string(graph.resolve(entry, doc) or {}, "name") for entry in organizations
-    )
-    return [PERFORMER + name for name in names if name]
+    return [PERFORMER + name for entry in organizations if (name := organization_name(entry, doc, graph))]
 
 
 def _set_equipment(doc: Doc, observations: list[Doc], graph: Graph) -> None:

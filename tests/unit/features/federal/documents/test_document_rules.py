@@ -9,7 +9,7 @@ import pytest
 from lxml import etree
 
 from medmost.domain.record import Side
-from medmost.features.federal.documents.cda.template_data import parent_oid
+from medmost.mapping.local_codes import parent_oid
 from medmost_stand.world.build import build_world
 from support.documents.samples import EDITIONS, MAPPINGS, example, make, samples
 from support.documents.schematron import FOLDER, MISSING, official_dictionaries, validation_errors

@@ -9,13 +9,14 @@ import msgspec
 
 from medmost.domain.kinds import Kind
 from medmost.domain.record import Fields
+from medmost.domain.results.marks import PERFORMER, lines_of
 from medmost.features.federal.documents.cda.editions import Edition
 from medmost.features.federal.documents.cda.render import Titles
+from medmost.mapping.local_codes import parent_oid
 from medmost.translation import gettext as _
 
 DEFAULT_SYSTEM_NUMBER: Final = "1.1"
 """The default system and instance numbers in the OIDs that a clinic assigns."""
-_BRANCH: Final = re.compile(r"\.0\.\d+$")
 _REGION: Final = re.compile(r"\.12\.2\.(\d{1,2})\.")
 _POSTAL_CODE: Final = re.compile(r"\b\d{6}\b")
 _NAMES: Final = ("last_name", "first_name", "patronymic")
@@ -56,11 +57,6 @@ class PolicyHolder(msgspec.Struct, frozen=True):
 
     id: str
     policy: Fields
-
-
-def parent_oid(oid: str | None) -> str | None:
-    """Return the OID of the organization that a subdivision belongs to."""
-    return _BRANCH.sub("", oid) if oid else None
 
 
 def document_data(
@@ -114,7 +110,7 @@ def document_data(
 
 
 def _explanations(record: Fields, facts: Mapping[str, Any]) -> dict[str, Any]:
-    """Return the values that tell a reader what was examined."""
+    """Return the values that tell a reader what was examined, and by which laboratory."""
     by_row = facts.get("specimens", [])
     if len(by_row) != len(record.get("observations") or ()):  # the copy retains rows that the record has lost
         by_row = [""] * len(record.get("observations") or ())
@@ -122,7 +118,14 @@ def _explanations(record: Fields, facts: Mapping[str, Any]) -> dict[str, Any]:
     specimens = [
         {"name": name, "rows": [index for index, own in enumerate(by_row) if own == name]} for name in names
     ]
+    clinic = parent_oid(record.get("organization_oid"))
+    performers = [
+        name
+        for oid, name in facts.get("performers", ())
+        if parent_oid(oid) != clinic and PERFORMER + name not in lines_of(record)
+    ]
     return {
+        "performers": "; ".join(performers) or None,
         "title": record.get("title"),
         "has_file": bool(record.get("document_url")) or None,
         "specimens": specimens or None,

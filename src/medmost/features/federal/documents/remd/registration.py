@@ -19,6 +19,7 @@ from medmost.features.federal.documents.drafts import SIGNER_ROLES_OID, load_org
 from medmost.features.federal.documents.edition_choice import KINDS_OF_DOCUMENTS
 from medmost.features.federal.documents.remd import outcomes
 from medmost.features.federal.documents.remd.client import DAY, RemdClient, RemdResponse, Search
+from medmost.files.cda_patient import clinic_in
 from medmost.store.channels import documents
 from medmost.store.channels.documents import StoredDocument
 from medmost.store.database import Database
@@ -305,7 +306,7 @@ class Registration:
             record = mapping.read(Side.EMIAS, source).fields
         else:  # the canceling version of a deleted result
             record = (pair.gosuslugi.current or {}) | (contents.header or {})
-        department = load_organization(tx, self._context, record.get("organization_oid")) or {}
+        department = load_organization(tx, self._context, clinic_in(contents.file)) or {}
         return DocumentCard(
             record=record,
             department_name=str(department.get("full_name") or ""),

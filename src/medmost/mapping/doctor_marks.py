@@ -17,7 +17,7 @@ def doctor_has_left(doc: Doc) -> bool:
 
 
 def preferred_signer(doc: Doc | None) -> Fields:
-    """Return the fields of the doctor who signs, or nothing if the record's own fields describe the signer."""
+    """Return the fields of the doctor who signs, or nothing if the record already has them."""
     if not (signer := document_facts(doc).get("signer")):
         return {}
     values = {entry.get("url"): entry.get("valueString") for entry in _objects(signer, "extension")}

@@ -3,12 +3,13 @@
 import pytest
 from lxml import etree
 
+from medmost.domain.record import Side
 from medmost.domain.states import DocumentState
 from medmost.features.federal.documents.cda.preview import read_preview
 from medmost.features.federal.documents.drafts import DraftBuilder, Wording
 from medmost.store.channels import documents
 from medmost.systems.fhir.normalize import report
-from support.documents.clinic import CHANNELS, deliver, restart, sign_all, waiting
+from support.documents.clinic import CHANNELS, deliver, restart, sign, sign_all, signature, waiting
 from support.documents.fhir_laboratory import BLOOD, documents_in, hemoglobin, laboratory, signed_report
 from support.documents.samples import MAPPINGS, example, make
 from support.documents.schematron import FOLDER, MISSING, schema, validation_errors
@@ -143,6 +144,7 @@ async def test_upgrade_asks_for_no_second_signature(tmp_path, state) -> None:
     link = [{"contentType": "application/pdf", "url": "https://clinic.example/17.pdf"}]
     clinic.put(*two_values(["u", "urine"], "u", "urine", presentedForm=link))
     register = Register()
+    code = "PATIENT_MPI_MISMATCH" if state is DocumentState.REFUSED else ""
     with pytest.MonkeyPatch.context() as patch:
         write_without_explanations(patch)
         async with clinic.synchronized(tmp_path, documents_in(tmp_path), channels=CHANNELS) as app:
@@ -153,32 +155,34 @@ async def test_upgrade_asks_for_no_second_signature(tmp_path, state) -> None:
             await sign_all(app, tmp_path)
             if state is not DocumentState.SIGNED:
                 await restart(app, tmp_path, remd=register.at(tmp_path))
-                await register.work("PATIENT_MPI_MISMATCH" * (state is DocumentState.REFUSED), "Ошибка")
+                await register.work(code, "Ошибка")
             assert await app.database.read(documents.count) == {state: 1}
             patch.undo()
             assert await verify(clinic, app, "result") == 0
             await restart(app, tmp_path, remd=register.at(tmp_path))
             await deliver(app)
-            if state is DocumentState.SIGNED:
-                await deliver(app)
-                await register.work()
+            await deliver(app)
+            await register.work(code, "Ошибка")
             final = state if state is DocumentState.REFUSED else DocumentState.REGISTERED
             assert await app.database.read(documents.count) == {final: 1}
             assert set(register.registered.values()) <= {document.contents.file}
 
 
-async def test_upgrade_gives_an_unsigned_document_its_specimens(tmp_path) -> None:
+async def test_last_read_corrects_a_file_that_was_made_from_a_record_of_the_earlier_release(tmp_path) -> None:
     clinic = laboratory()
     clinic.put(*two_values(["u", "urine"], "u", "urine"))
+    register = Register()
     with pytest.MonkeyPatch.context() as patch:
-        write_without_explanations(patch)
+        patch.setattr(report, "add_document_facts", lambda *_, **__: None)
         async with clinic.synchronized(tmp_path, documents_in(tmp_path), channels=CHANNELS) as app:
-            await deliver(app)
-            patch.undo()
-            register = Register()
-            register.connect(app)
             await restart(app, tmp_path, remd=register.at(tmp_path))
-            await sign_all(app, tmp_path)  # only the last read finds the second specimen
-            await deliver(app)
+            (document,) = await waiting(app)
+            assert coded_specimens(document.contents.file) == ["Кровь венозная"] * 2
+            await sign(
+                app, document, await signature(tmp_path, document.contents.file, document.contents.doctor)
+            )
+            patch.undo()
+            while await app.engine.deliverers[Side.GOSUSLUGI]._run_once():  # without a poll
+                pass
             (document,) = await waiting(app)
     assert coded_specimens(document.contents.file) == ["Кровь венозная", "Моча"]

@@ -102,7 +102,7 @@ async def test_signature_survives_other_dictionaries_editions_and_required_field
         ref, signed = await add_signed(env, tmp_path, device=None)
         await rename_dictionary(env)
         edit_template(tmp_path, "186/document.xml", 'record.device or "Нет сведений"', "record.device")
-        env.emias.edit("result", ref, documentUrl=None)  # this field is not in the document
+        env.emias.edit("result", ref, serviceCode="B03.016.003")  # this field is not in the document
         assert await registered_after_restart(env, tmp_path, editions={"result": ["75"]}) == [signed]
         assert await env.states("result") == {"level": 1}
 

@@ -72,14 +72,14 @@
   <component><section>
     {% call header.section("SPECIMENS") %}Исследованные материалы{% endcall %}
     <text>{{ specimens | map(attribute="name") | select | join("; ") }}</text>
+    {# A specimen cannot be listed here without a code. Only the first one must have it. #}
+    {% for specimen in specimens %}
+    {% set is_first = loop.first %}
+    {% set specimen_code %}{% block specimen scoped %}{% if is_first or (specimen.name and has_code_of("1.2.643.5.1.13.13.99.2.1019", specimen.name)) %}<code {{ code_of("1.2.643.5.1.13.13.99.2.1019", specimen.name) }}/>{% endif %}{% endblock %}{% endset %}
+    {% if specimen_code %}
     <entry><organizer classCode="CLUSTER" moodCode="EVN">
       <statusCode code="completed"/>
       {{ taken() }}
-      {# A specimen cannot be listed here without a code. Only the first one must have it. #}
-      {% for specimen in specimens %}
-      {% set is_first = loop.first %}
-      {% set specimen_code %}{% block specimen scoped %}{% if is_first or (specimen.name and has_code_of("1.2.643.5.1.13.13.99.2.1019", specimen.name)) %}<code {{ code_of("1.2.643.5.1.13.13.99.2.1019", specimen.name) }}/>{% endif %}{% endblock %}{% endset %}
-      {% if specimen_code %}
       <component><procedure classCode="PROC" moodCode="EVN">
         <code nullFlavor="NI"/>
         <statusCode code="completed"/>
@@ -92,9 +92,9 @@
           </specimenPlayingEntity>
         </specimenRole></specimen>
       </procedure></component>
-      {% endif %}
-      {% endfor %}
     </organizer></entry>
+    {% endif %}
+    {% endfor %}
   </section></component>
   <component><section>
     {% call header.section("ANALYSERS") %}Оборудование и расходные материалы{% endcall %}

@@ -120,6 +120,10 @@ class WaitReason(DescribedEnum):
         "defaults",
         _("the document's assumed values must be confirmed with gosuslugi.remd.defaults_confirmed"),
     )
+    RULES = (
+        "rules",
+        _("the edition is not verified, so its documents wait for a usable package of the ministry's rules"),
+    )
     REGISTRY = (
         "registry",
         _(
@@ -148,6 +152,7 @@ DOCUMENT_WAIT_REASONS: Final = (
     WaitReason.SIGNATURE,
     WaitReason.FINAL,
     WaitReason.DEFAULTS,
+    WaitReason.RULES,
     WaitReason.REGISTRY,
     WaitReason.ORGANIZATION,
     WaitReason.LAST_READ,

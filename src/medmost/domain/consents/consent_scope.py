@@ -12,8 +12,8 @@ class Scope(NamedTuple):
 
     Attributes:
         recipients: The federal services. Every consent also names the two systems.
-        sent: The channel of each data type that the text lists as sent. If it is None, the consent covers
-            every data type of its recipients, as a paper does.
+        sent: The channel of each data type that the text lists as sent, now or later. If it is None, the
+            consent covers every data type of its recipients, as a paper does.
     """
 
     recipients: tuple[str, ...]

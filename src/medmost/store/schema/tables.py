@@ -224,6 +224,7 @@ delivery = Table(
     Index("delivery_awaits_account", "pair", **where("reason = 'account'")),
     Index("delivery_awaits_final", "pair", **where("reason = 'final'")),
     Index("delivery_awaits_defaults", "reason", **where("reason = 'defaults'")),
+    Index("delivery_awaits_rules", "reason", **where("reason = 'rules'")),
     Index("delivery_keeps_failing", "keeps_failing", **where("keeps_failing = 1")),
 )
 

@@ -82,7 +82,11 @@ class LastReads:
         for kind in sorted({kind for kind, _ in wanted}, key=lambda kind: kind != POLICY):
             records += await self._read(kind, {ref for other, ref in wanted if other == kind})
         if records:
-            await ingest_read(self._context, self._database, records, requested_at)
+            # The version of a FHIR record does not cover its doctor's roles, or what an upgrade reads in it.
+            is_composed = bool(self._context.normalized_kinds)
+            await ingest_read(
+                self._context, self._database, records, requested_at, compares_content=is_composed
+            )
         return {(record.kind, record.ref) for record in records}
 
     async def _read(self, kind: str, refs: Collection[str]) -> list[Observation]:

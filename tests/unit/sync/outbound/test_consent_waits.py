@@ -6,11 +6,14 @@ from functools import partial
 from pathlib import Path
 
 import pytest
+from msgspec.structs import replace
 
 from medmost.domain.consents.consent_scope import Scope, decode_scope
 from medmost.domain.record import Side
 from medmost.domain.rollout.stages import Stage
 from medmost.features.citizens.citizen import history, presenters
+from medmost.features.citizens.links.consent_template import builtin_template
+from medmost.features.citizens.links.consent_terms import Terms, consent_text, uncovered_kinds
 from medmost.features.daily_work.status.collect import status
 from medmost.features.daily_work.tasks import grouping
 from medmost.features.daily_work.tasks.causes import advice_for
@@ -33,7 +36,7 @@ from support.documents.clinic import (
 )
 from support.fakes.remd import Register
 from support.memory.app import ManualClock, MemoryEnv, memory_env
-from support.memory.citizen import citizen_pages, session_of
+from support.memory.citizen import citizen_pages, default_terms, session_of
 from support.memory.patients import ANNA, PATIENTS, records, register_patients, result
 
 WITHOUT_RESULTS = Scope((), {"visit": "exchange"})
@@ -121,6 +124,25 @@ async def test_result_arrives_after_the_citizen_accepts_the_new_text(tmp_path: P
         await pages.accept_consent(anna, 0, pages.document("ru").sha256, "ru")
         await deliver(env)
         assert titles(env) == ["Калий"]
+
+
+@pytest.mark.parametrize(("channel", "is_covered"), [("remd", True), ("exchange", False)])
+def test_federal_consent_covers_vaccinations_before_they_are_sent(channel: str, is_covered: bool) -> None:
+    def terms(vaccination: str) -> Terms:
+        channels = {"result": channel, "vaccination": vaccination}
+        kinds = default_terms().kinds
+        return default_terms(kinds=tuple(replace(k, channel=channels.get(k.name, k.channel)) for k in kinds))
+
+    before, after = terms("none"), terms("remd")
+    text = consent_text(before, builtin_template(), "en")
+    assert ("vaccinations: stored, but not sent yet" in text) == is_covered
+    assert any("not sent yet" in line for line in presenters.describe_sent_kinds(before, "en")) == is_covered
+    assert uncovered_kinds(before, before.scope) == []
+    assert (uncovered_kinds(after, decode_scope(before.scope.encode())) == []) == is_covered
+    assert "not sent yet" not in consent_text(after, builtin_template(), "en")
+    earlier = Scope(before.scope.recipients, {kind.name: kind.channel for kind in before.sent_kinds})
+    assert uncovered_kinds(before, earlier) == []
+    assert [kind.name for kind in uncovered_kinds(after, earlier)] == ["vaccination"]
 
 
 async def test_existing_copy_is_still_corrected_and_retracted(tmp_path: Path) -> None:

@@ -100,6 +100,10 @@ SENT_KIND_LABELS: Final = Choices(
             "documents from REMD it shows."
         ),
         "vaccination": CitizenLabel("Vaccinations: sent to Gosuslugi."),
+        "vaccination_none": CitizenLabel(
+            "Vaccinations: not sent yet. When the clinic enables them, they will be sent to REMD under this "
+            "consent."
+        ),
         "vaccination_remd": CitizenLabel(
             "Vaccinations: sent to REMD after the doctor signs them. They may not appear on Gosuslugi."
         ),

@@ -74,6 +74,7 @@ _BY_WAIT_REASON: Final[dict[str, str]] = {
     WaitReason.SIGNATURE: "signature",
     WaitReason.FINAL: "not_final",
     WaitReason.DEFAULTS: "waiting",
+    WaitReason.RULES: "waiting",
     WaitReason.REGISTRY: "registry",
     WaitReason.ORGANIZATION: "registry",
     WaitReason.CONSENT: "uncovered",

@@ -108,7 +108,7 @@ def describe_sent_kinds(terms: Terms, lang: Lang) -> list[str]:
     """Return a sentence about each built-in kind that is sent, according to its channel."""
     sentences = (
         SENT_KIND_LABELS[lang].get(f"{kind.name}_{kind.channel}") or SENT_KIND_LABELS[lang].get(kind.name)
-        for kind in terms.sent_kinds
+        for kind in (*terms.sent_kinds, *terms.postponed_kinds)
     )
     return [sentence for sentence in sentences if sentence]
 

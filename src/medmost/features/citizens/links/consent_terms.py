@@ -62,6 +62,14 @@ class Terms(msgspec.Struct, frozen=True, kw_only=True):
         return [kind for kind in self.kinds if kind.personal and kind.channel != "none"]
 
     @property
+    def postponed_kinds(self) -> list[Kind]:
+        """The kinds that a consent covers before they are sent, because their edition needs a package."""
+        is_federal = any(kind.channel == "remd" for kind in self.kinds)
+        return [
+            kind for kind in self.kinds if is_federal and (kind.name, kind.channel) == ("vaccination", "none")
+        ]
+
+    @property
     def answers_requests(self) -> bool:
         return any(kind.name == REQUEST for kind in self.sent_kinds)
 
@@ -74,7 +82,8 @@ class Terms(msgspec.Struct, frozen=True, kw_only=True):
     @property
     def scope(self) -> Scope:
         """The scope of a consent to the current text."""
-        return Scope(tuple(self.recipients), {kind.name: kind.channel for kind in self.sent_kinds})
+        sent = {kind.name: kind.channel for kind in self.sent_kinds}
+        return Scope(tuple(self.recipients), sent | {kind.name: "remd" for kind in self.postponed_kinds})
 
 
 def terms_of(config: Config, mappings: Mapping[str, KindMapping]) -> Terms:
@@ -103,6 +112,10 @@ _RETRACTIONS = _(
 """Not a phrase of the template, because a new phrase would change the digest of every custom template."""
 _SENT = _("{records}: stored and sent")
 _STORED_ONLY = _("{records}: only stored by the data controller, and not sent")
+_NOT_SENT_YET = _(
+    "{records}: stored, but not sent yet. They will be sent to REMD under this consent once the data "
+    "controller enables that"
+)
 _BOOKED_ONLY = _("{records}: all are stored, but only those booked through Gosuslugi are sent to FER")
 _FORWARDING = _("processing appointments that the citizen books through Gosuslugi. Legal basis: {basis}")
 _REQUESTS = _("forwarding open requests from Gosuslugi and returning their statuses. Legal basis: {basis}")
@@ -124,7 +137,8 @@ class _Writer:
 
     def records(self, *channels: str) -> list[str]:
         """Return the descriptions of the kinds that use these channels."""
-        return [self._describe(kind) for kind in self._terms.sent_kinds if kind.channel in channels]
+        covered = self._terms.scope.sent or {}
+        return [self._describe(kind) for kind in self._terms.kinds if covered.get(kind.name) in channels]
 
     def stored_records(self) -> list[str]:
         """Return a description of each stored kind. Unless everything is sent, each says whether it is."""
@@ -132,8 +146,11 @@ class _Writer:
         if not any(kind.has_unsent_records for kind in kinds):
             return [self._describe(kind) for kind in kinds]
         remarks = {"none": _STORED_ONLY, "fer": _BOOKED_ONLY}
+        postponed = {kind.name: _NOT_SENT_YET for kind in self._terms.postponed_kinds}
         return [
-            remarks.get(kind.channel, _SENT).format(records=self._describe(kind)).text(self._lang)
+            postponed.get(kind.name, remarks.get(kind.channel, _SENT))
+            .format(records=self._describe(kind))
+            .text(self._lang)
             for kind in kinds
         ]
 

@@ -145,8 +145,8 @@ def _delivery_cause(
     is_failing = delivery.side in row.pair.delivery.failures and status.systems[delivery.side].reachable
     if delivery.is_failed:
         code = "dead"
-    elif delivery.reason == WaitReason.DEFAULTS:
-        code = "defaults"
+    elif delivery.reason in (WaitReason.DEFAULTS, WaitReason.RULES):
+        code = delivery.reason
     elif delivery.reason == WaitReason.ORGANIZATION:
         code = "rejected_organization"
     elif code == "coming" and delivery.reason.startswith((WaitReason.PARENT, WaitReason.PREVIOUS_HOLDER)):

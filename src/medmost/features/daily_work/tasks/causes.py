@@ -467,6 +467,17 @@ CAUSES: Final = {
         Party.SHIFT_LEAD,
         SERIOUS,
     ),
+    "rules": Cause(
+        Label("documents await the ministry's package of rules"),
+        "",
+        Label(
+            "Their edition is not verified, so they are signed only after they pass its rules, and the "
+            "package is missing or unusable. Run “medmost documents check” for the reason. For vaccinations, "
+            "install the package with “medmost documents vaccinations ARCHIVE”."
+        ),
+        Party.SHIFT_LEAD,
+        SERIOUS,
+    ),
     UNSERVED_FILE: Cause(
         Label("the document cannot be opened until its new version is signed"),
         "",

@@ -67,6 +67,7 @@ _ACROSS_KINDS: Final = {
     "paper_recipients": "paper_recipients",
     "account": "account",
     "defaults": "defaults",
+    "rules": "rules",
 }
 _WITH_SEVERAL_CAUSES: Final = (Party.CLINIC, Party.PORTAL, "report")
 _ORDER: Final = {cause: position for position, cause in enumerate(CAUSES)}

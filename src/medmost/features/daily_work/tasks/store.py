@@ -72,6 +72,7 @@ _SOURCES: Final = {
     audit_findings.CAUSE: _Source(audit_findings.TASK_ITEMS, "opened_at", "what", exposed="exposed"),
     "doctor_absent": _Source("upcoming_appointment WHERE absent_since is not null", "absent_since"),
     "defaults": _Source(f"delivery WHERE reason = '{WaitReason.DEFAULTS}'", "first_at"),
+    "rules": _Source(f"delivery WHERE reason = '{WaitReason.RULES}'", "first_at"),
     "unsigned": _Source("document WHERE state = 'unsigned'", f"made_at + {OVERDUE_AFTER_SECONDS}"),
     # A clerk may be limited to one clinic's double entry, so these tasks list no records.
     "entry": _Source(

@@ -31,6 +31,7 @@ from medmost.features.federal.documents.remd.reconcile import RegistryComparison
 from medmost.features.federal.documents.remd.registration import Registration
 from medmost.features.federal.documents.retry_rejected import RejectedRecords
 from medmost.features.federal.documents.rules.enforcement import RuleEnforcement
+from medmost.features.federal.documents.rules.validator import RESTART_SECONDS
 from medmost.store.channels import documents
 from medmost.store.channels.documents import StoredDocument
 from medmost.store.database import Database
@@ -123,7 +124,8 @@ class RemdChannel:
         if document is WaitReason.FINAL and write.ref is not None:
             raise cannot_cancel_error()
         if isinstance(document, WaitReason):
-            return Unready(document)
+            # A package that has crashed can work again although it is unchanged.
+            return Unready(document, RESTART_SECONDS) if document is WaitReason.RULES else Unready(document)
         if document.contents.by_doctor is None:
             signed = await self._sign_with_command(document)
             if isinstance(signed, Unready):
@@ -136,7 +138,10 @@ class RemdChannel:
         while True:
             plan = await self._plan(write)
             if isinstance(plan.outcome, StoredDocument):
-                plan = replace(plan, outcome=await self._rules.approve(plan.outcome))
+                approved = await self._rules.approve(plan.outcome, is_first=plan.is_first)
+                if isinstance(approved, WaitReason):
+                    return approved
+                plan = replace(plan, outcome=approved)
             if plan.changes_nothing:
                 return plan.outcome
             store = partial(signing_queue.store_plan, context=self._context, plan=plan)

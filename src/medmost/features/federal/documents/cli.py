@@ -10,10 +10,12 @@ from medmost.domain.errors import Fatal
 from medmost.domain.limits import MAX_SIGNATURE_BYTES
 from medmost.features.federal.documents.schemas import (
     CheckDocuments,
+    CheckDraftEdition,
     DisclosedDocuments,
     DocumentCheck,
     DocumentFile,
     DocumentList,
+    DraftCheck,
     ListDisclosed,
     ListDocuments,
     RuleViolation,
@@ -24,10 +26,12 @@ from medmost.features.federal.documents.schemas import (
 from medmost.features.records.pairs.schemas import FindPairs
 from medmost.files.access import read_limited
 from medmost.i18n.formatting import describe_estimate
+from medmost.terminal.config import load_command_config
 from medmost.terminal.execute import exit_for_error, fetch, finish, perform, run_and_print
 from medmost.terminal.formatting import at, display_name, table
 from medmost.terminal.options import Clinic, Config, Json, Kind, Since, Until, days
 from medmost.terminal.output import err, lang, localized, out
+from medmost.terminal.responses import typed
 from medmost.translation import gettext as _
 
 app = typer.Typer()
@@ -78,6 +82,57 @@ def check(
     are missing, a rule is violated or a package of rules cannot be used.
     """
     run_and_print(config, CheckDocuments(kind=kind, limit=limit), json, show_missing_data)
+
+
+@app.command("vaccinations")
+def vaccinations(
+    archive: Annotated[
+        Path | None, typer.Argument(metavar="ARCHIVE", help="ZIP file (default: the installed package)")
+    ] = None,
+    config: Config = None,
+    json: Json = False,
+) -> None:
+    """Install the ministry's package for edition 220, and validate the draft of the vaccination certificate.
+
+    Nothing is sent. If a rule is violated, copy the template into the configuration for editing. Exit with 1
+    unless vaccinations can be enabled.
+    """
+    from medmost.features.federal.documents.rules.install import copy_template, install_package
+
+    folder = load_command_config(config).folder
+    if archive is not None:
+        install_package(archive, folder)
+    code, response = perform(config, CheckDraftEdition())
+    if response["violations"] or response["package_errors"]:
+        copy_template(folder)
+    finish((code, response), json, typed(DraftCheck, _show_draft_check))
+
+
+def _show_draft_check(response: DraftCheck) -> None:
+    if response.has_examples:
+        out.print(_("The clinic has no complete vaccination yet, so built-in examples are used."))
+    if response.incomplete:
+        message = _("Vaccinations with missing data: {count}. Run medmost documents check vaccination.")
+        out.print(message.format(count=response.incomplete), style="yellow")
+    message = _("Documents that were checked and pass the ministry's rules: {count}")
+    out.print(message.format(count=response.passing))
+    for error in (*response.lacks, *response.package_errors):
+        out.print(error[lang()], style="red")
+    for row in response.violations:
+        out.print(f"{row.file}:{row.line}: {row.rule[lang()]} (× {row.documents})", style="red")
+    if response.violations or response.package_errors:
+        out.print(
+            _("The template is in documents/220/. Edit it, and run medmost documents vaccinations again.")
+        )
+    if response.is_passed and response.settings:
+        out.print(
+            _("Vaccinations can be enabled. Set these in systems.toml, and restart medmost:"), style="green"
+        )
+        out.print("\n".join(response.settings))
+    elif response.is_passed:
+        out.print(
+            _("Vaccinations are enabled. If you have edited the template, restart medmost."), style="green"
+        )
 
 
 @app.command("templates")

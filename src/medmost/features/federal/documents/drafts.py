@@ -3,6 +3,7 @@
 import hashlib
 import re
 from collections.abc import Iterable, Mapping, Sequence
+from copy import copy
 from datetime import date, datetime
 from enum import Enum, auto
 from pathlib import Path
@@ -19,7 +20,13 @@ from medmost.domain.states import Presence
 from medmost.domain.summaries import CANCELLED, STATUS
 from medmost.domain.values.moscow_time import MOSCOW
 from medmost.features.federal.documents.cda.coder import ClinicCodes, UncodedValue
-from medmost.features.federal.documents.cda.editions import Edition, builtin_editions, edition_of
+from medmost.features.federal.documents.cda.editions import (
+    BUILTIN_EDITIONS_DIR,
+    DRAFT_EDITION,
+    Edition,
+    builtin_editions,
+    edition_of,
+)
 from medmost.features.federal.documents.cda.parse import creation_time
 from medmost.features.federal.documents.cda.render import (
     DataProblem,
@@ -63,12 +70,11 @@ from medmost.translation import gettext as _
 
 EDITIONS: Final[Mapping[str, Sequence[str]]] = {
     "result": ("186", "174", "110", "75"),
-    "vaccination": ("170",),
+    "vaccination": ("170", DRAFT_EDITION),
 }
-"""The built-in editions for each data type, newest first. The settings can specify others."""
+"""The built-in editions for each data type, the preferred one first. The settings can specify others."""
 _PREVIOUS_EDITIONS: Final = ("75", "110")
 """Older editions, which are used only if the newer ones are hidden from citizens or cannot be registered."""
-_VACCINATION_EDITION: Final = "170"
 _CHOOSE_ANOTHER_EDITION: Final = _("Choose another one in gosuslugi.remd.editions")
 _HAS_LEFT: Final = _(
     "the doctor has left the clinic and cannot sign; to send the document, name another doctor in the record"
@@ -147,10 +153,14 @@ class DraftBuilder:
         self.own_codes = own_codes or OwnCodes()
         self._context = context
         self._systems = systems or {}
-        self._configured = dict(chosen or {})
+        self._configured: dict[str, Sequence[str]] = dict(chosen or {})
         # Custom templates were written for the newest editions, and switching would silently bypass them.
-        customized = not all(edition.is_builtin for edition in editions.values())
-        self._numbers_by_kind = {
+        customized = any(
+            not (path.is_relative_to(BUILTIN_EDITIONS_DIR) or path.parent.name == DRAFT_EDITION)
+            for edition in editions.values()
+            for path in edition.files.paths.values()
+        )
+        self._numbers_by_kind: Mapping[str, Sequence[str]] = {
             kind: tuple(number for number in numbers if not (customized and number in _PREVIOUS_EDITIONS))
             for kind, numbers in EDITIONS.items()
         } | self._configured
@@ -187,12 +197,7 @@ class DraftBuilder:
         )
         if has_alternative:
             return _CHOOSE_ANOTHER_EDITION
-        if number == _VACCINATION_EDITION:
-            cause = _(
-                "REMD accepts no vaccination until a template is added for edition 220, which citizens see"
-            )
-        else:
-            cause = _("medmost has no template for another edition that REMD accepts")
+        cause = _("medmost has no template for another edition that REMD accepts")
         return _(
             t'{cause}. To send the other data types meanwhile, set {rejected.kind} = "none" under '
             t"gosuslugi.channels"
@@ -207,6 +212,14 @@ class DraftBuilder:
         today = self._time(None).date()
         chosen = (self._edition(tx, kind, dict(edition.when), today) for edition in self._candidates(kind))
         return list({edition.number: edition for edition in chosen if edition is not None}.values())
+
+    def limited_to(self, edition: Edition) -> DraftBuilder:
+        """Return a builder that previews all records of an edition's data type in that edition."""
+        builder = copy(self)
+        builder.editions = {edition.number: edition}
+        builder._configured = {edition.kind: (edition.number,)}
+        builder._numbers_by_kind = builder._configured
+        return builder
 
     def editions_of(self, kind: str) -> Sequence[str]:
         """Return the edition numbers configured for a data type."""
@@ -257,7 +270,11 @@ class DraftBuilder:
         for edition in candidates:
             if edition.number == previous and catalog.rejection_reason(edition.number, day) is None:
                 return edition
-        return catalog.best(candidates, day)
+        # A draft needs the ministry's package, so it is chosen only if REMD accepts nothing else.
+        verified = [
+            e for e in candidates if e.is_verified and catalog.rejection_reason(e.number, day) is None
+        ]
+        return catalog.best(verified or candidates, day)
 
     def _is_usable(self, tx: Transaction, edition: Edition) -> bool:
         """Return whether all dictionaries of an edition are loaded."""
@@ -459,7 +476,7 @@ class DraftBuilder:
         """Return the ministry's rules that a draft's file violates. Call this outside a transaction."""
         if not draft.body:
             return []
-        return (await self.validator.validate(self.editions[draft.edition], draft.body)).violated_rules
+        return (await self.validator.validate(self.editions[draft.edition], draft.body)).obstacles
 
     async def packages(self) -> dict[str, str]:
         """Return the digest of each edition's package of rules, for the editions that have one."""

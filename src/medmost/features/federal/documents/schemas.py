@@ -271,6 +271,43 @@ class CheckDocuments(Request[DocumentCheck]):
         return int(bool(response.lacking or response.violating or response.package_errors))
 
 
+class PlacedViolation(Struct):
+    """A violated rule, the line of the template that writes its element, and the number of documents."""
+
+    file: str
+    line: int
+    rule: LocalizedText
+    documents: int
+
+
+class DraftCheck(Struct, kw_only=True):
+    """The result of validating the draft of the vaccination certificate.
+
+    `incomplete` counts the clinic's records with missing data, and `has_examples` means that no complete one
+    was found. `lacks` names what the validation needs. `settings` are those that enable vaccinations.
+    """
+
+    has_examples: bool
+    incomplete: int
+    passing: int = 0
+    lacks: list[LocalizedText] = []
+    package_errors: list[LocalizedText] = []
+    violations: list[PlacedViolation] = []
+    settings: list[str] = []
+
+    @property
+    def is_passed(self) -> bool:
+        return bool(self.passing) and not (self.lacks or self.package_errors or self.violations)
+
+
+@operation("documents.vaccinations", Right.RECORDS)
+class CheckDraftEdition(Request[DraftCheck]):
+    """Validate the draft of the vaccination certificate by the ministry's rules"""
+
+    def exit_code(self, response: DraftCheck) -> int:
+        return int(not response.is_passed)
+
+
 DisclosureReason = Literal["test", "note"]
 
 

@@ -9,6 +9,7 @@ from medmost.crypto.cipher import Cipher
 from medmost.domain.errors import Fatal
 from medmost.domain.states import DocumentState, View
 from medmost.domain.values import parse
+from medmost.domain.wait_reasons import WaitReason
 from medmost.features.common.service import kind_title, parse_record_key, resolve_kinds
 from medmost.features.federal.documents.cda.render import DataProblem
 from medmost.features.federal.documents.check_summary import CheckSummary
@@ -45,7 +46,7 @@ from medmost.store.records.patients import patients
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.replan import identifying_fields
 from medmost.sync.pairs.working_set import WorkingSet
-from medmost.translation import Message
+from medmost.translation import Message, verbatim
 from medmost.translation import gettext as _
 
 MAX_PAGE_SIZE = 1000
@@ -205,10 +206,17 @@ async def check_latest(app: App, kinds: Sequence[str], limit: int) -> DocumentCh
     """Check the latest records, without the search of all stored documents for wrong units."""
     summary = CheckSummary(app.drafts.own_codes)
     passing = 0
+    unverified = []
+    is_generated = app.config.systems.gosuslugi.remd.documents == "medmost"
     async with aclosing(Validator(app.config.folder / "rules")) as validator:
         for kind in kinds:
             for edition in await app.database.read(partial(app.drafts.in_use, kind=kind)):
-                await validator.load(edition)  # a package is checked even if there are no records yet
+                # A package is checked even if there are no records yet.
+                if not await validator.load(edition) and not edition.is_verified and is_generated:
+                    folder = f"rules/{edition.number}/"
+                    unverified.append(
+                        verbatim("{folder}: {why}").format(folder=folder, why=Message.of(WaitReason.RULES))
+                    )
             ids = await app.database.read(partial(pairs.latest_ids, kind=kind, limit=limit))
             for start in range(0, len(ids), BATCH_SIZE):
                 batch = ids[start : start + BATCH_SIZE]
@@ -217,9 +225,10 @@ async def check_latest(app: App, kinds: Sequence[str], limit: int) -> DocumentCh
                     if draft.body:
                         verdict = await validator.validate(app.drafts.editions[draft.edition], draft.body)
                     passing += bool(verdict.package) and not verdict.violations
-                    summary.add(kind, draft, [Message.of(violation) for violation in verdict.violations])
+                    violations = [Message.of(violation) for violation in verdict.violations]
+                    summary.add(kind, draft, violations or (verdict.obstacles if is_generated else []))
     response = summary.response()
-    response.package_errors = [error.as_dict() for error in validator.errors.values()]
+    response.package_errors = [error.as_dict() for error in (*validator.errors.values(), *unverified)]
     response.without_rules = sorted(validator.missing)
     response.passing = passing
     response.warnings = await app.database.read(partial(visibility_warnings, drafts=app.drafts, kinds=kinds))

@@ -83,6 +83,13 @@ class DocumentPlan(msgspec.Struct, frozen=True):
         return isinstance(self.outcome, StoredDocument) and not self.outcome.id
 
     @property
+    def is_first(self) -> bool:
+        """Whether РЭМД has no earlier version of the document."""
+        return self.row.pair.result.erased_set is None and all(
+            v.state not in PUBLISHED for v in self.versions
+        )
+
+    @property
     def changes_nothing(self) -> bool:
         return not self.obsolete and (isinstance(self.outcome, WaitReason) or self.outcome in self.versions)
 
@@ -354,6 +361,7 @@ def review_waiting_files(tx: Transaction, drafts: DraftBuilder, *, is_service: b
             WaitReason.REGISTRY,
             WaitReason.ORGANIZATION,
             WaitReason.DEFAULTS,
+            WaitReason.RULES,
             TEMPLATE_ERROR,
         ]
         wakeups.release(tx, Side.GOSUSLUGI.value, reasons)

@@ -17,6 +17,7 @@ CREATE INDEX upcoming_appointment_absent ON upcoming_appointment (pair) WHERE ab
 
 def upgrade() -> None:
     op.execute("CREATE INDEX delivery_awaits_final ON delivery (pair) WHERE reason = 'final'")
+    op.execute("CREATE INDEX delivery_awaits_rules ON delivery (reason) WHERE reason = 'rules'")
     op.execute("ALTER TABLE delivery ADD COLUMN digest VARCHAR DEFAULT '' NOT NULL")
     op.execute("ALTER TABLE delivery ADD COLUMN changed_at FLOAT DEFAULT '0' NOT NULL")
     op.execute("DROP INDEX delivery_let_through")

@@ -89,7 +89,7 @@ def test_canceled_result_becomes_a_valid_cancellation_document(reason: str | Non
     assert b"observation" not in document.body
 
 
-@pytest.mark.parametrize("number", EDITIONS)
+@pytest.mark.parametrize("number", [number for number in EDITIONS if EDITIONS[number].is_verified])
 def test_document_with_any_optional_fields_is_valid_or_names_the_missing_one(number: str) -> None:
     rng = random.Random(f"{SEED} {number}")
     edition = EDITIONS[number]

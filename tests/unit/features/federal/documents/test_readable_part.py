@@ -182,7 +182,8 @@ async def test_last_read_corrects_a_file_that_was_made_from_a_record_of_the_earl
                 app, document, await signature(tmp_path, document.contents.file, document.contents.doctor)
             )
             patch.undo()
-            while await app.engine.deliverers[Side.GOSUSLUGI]._run_once():  # without a poll
-                pass
+            app.context.clock.skipped_seconds += 1
+            for _ in range(3):  # without a poll
+                await app.engine.deliverers[Side.GOSUSLUGI]._run_once()
             (document,) = await waiting(app)
     assert coded_specimens(document.contents.file) == ["Кровь венозная", "Моча"]

@@ -22,6 +22,8 @@ from medmost.translation import gettext as _
 
 FILE_ERROR_CODES = FileCodes("MM-DOC-TEMPLATE", "MM-DOC-TEMPLATE", "MM-DOC-TEMPLATE", _("edition"))
 BUILTIN_EDITIONS_DIR = Path(__file__).parent / "documents"
+DRAFT_EDITION = "220"
+_VERIFIED_EDITIONS = ("75", "110", "170", "174", "186")
 
 
 class EditionFile(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
@@ -52,6 +54,11 @@ class Edition(EditionFile, frozen=True, kw_only=True):
     def is_builtin(self) -> bool:
         """Whether the edition uses only built-in files, without local overrides."""
         return all(folder.is_relative_to(BUILTIN_EDITIONS_DIR) for folder in self.folders)
+
+    @property
+    def is_verified(self) -> bool:
+        """Whether medmost was tested with the edition's rules. Otherwise, each document must pass them."""
+        return self.number in _VERIFIED_EDITIONS
 
     @property
     def has_builtin_defaults(self) -> bool:

@@ -2,13 +2,16 @@
 
 import hashlib
 import os
+import re
 import traceback
 from codecs import BOM_UTF8
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from contextvars import ContextVar
+from copy import copy
 from pathlib import Path
 from typing import Any, Final
+from urllib.parse import quote
 
 from jinja2 import BaseLoader, Environment, TemplateError, TemplateNotFound, TemplateSyntaxError, Undefined
 from jinja2.environment import Template, TemplateModule
@@ -24,6 +27,8 @@ from medmost.translation import gettext as _
 
 TEMPLATE: Final = "document.xml"
 ASSUMED: Final = "assumed.xml"
+PLACE: Final = "medmost-place"
+_START_TAG: Final = re.compile(rb"<[A-Za-z][\w:.-]*(?=[\s/>])")
 assumed_names: Final[ContextVar[set[str]]] = ContextVar("assumed_names")
 """The variables of `ASSUMED` that the current rendering has read."""
 
@@ -47,6 +52,7 @@ class TemplateFiles(BaseLoader):
             for path, content in contents.items():
                 if path.is_relative_to(folder):
                     self._files.setdefault(path.relative_to(folder).as_posix(), (path, content))
+        self.paths = {name: path for name, (path, __) in self._files.items()}
         self.digest = hashlib.sha256(repr(sorted(self._files.items())).encode()).digest()
 
     def __eq__(self, other: object) -> bool:
@@ -70,14 +76,27 @@ class TemplateFiles(BaseLoader):
         return sorted(self._files)
 
     def path_of(self, name: str) -> Path | None:
-        return self._files[name][0] if name in self._files else None
+        return self.paths.get(name)
+
+    def with_places(self) -> TemplateFiles:
+        """Return templates whose elements state their own file and line, in the attribute `PLACE`."""
+        located = copy(self)
+        located._files = {}
+        for name, (path, content) in self._files.items():
+            lines = (
+                _START_TAG.sub(rf'\g<0> {PLACE}="{quote(name)}:{number}"'.encode(), line)
+                for number, line in enumerate(content.splitlines(keepends=True), 1)
+            )
+            located._files[name] = path, b"".join(lines)
+        located.digest = self.digest + PLACE.encode()
+        return located
 
     def is_empty(self, name: str) -> bool:
         return name in self._files and not self._files[name][1].removeprefix(BOM_UTF8).strip()
 
     def describe(self, number: str, error: Exception) -> Fatal:
         """Return the error for an exception in these templates, with its file and line."""
-        paths = {str(path) for path, __ in self._files.values()}
+        paths = set(map(str, self.paths.values()))
         frames = traceback.extract_tb(error.__traceback__)
         places = [(frame.filename, frame.lineno) for frame in frames if frame.filename in paths]
         if isinstance(error, TemplateSyntaxError) and error.filename:

@@ -21,15 +21,15 @@ def file_error(file: Path, message: Message) -> Fatal:
 
 
 @contextmanager
-def unpacked(archive: Path, is_needed: Callable[[Path], bool]) -> Iterator[list[Path]]:
-    """Yield temporary copies of the needed files of an archive. An error about a copy names the archive.
+def unpacked(archive: Path, is_needed: Callable[[Path], bool]) -> Iterator[tuple[Path, list[Path]]]:
+    """Yield a temporary directory and the needed files in it. An error about a file names the archive.
 
     Raises:
         Fatal MM-DICT-FILE: The archive is damaged, encrypted or too large.
     """
     with TemporaryDirectory(prefix="medmost-dictionaries-") as folder:
         try:
-            with zipfile.ZipFile(archive) as content:
+            with zipfile.ZipFile(archive, metadata_encoding="cp866") as content:
                 files = _extract(archive, content, Path(folder), is_needed)
         except (zipfile.BadZipFile, zlib.error, lzma.LZMAError, EOFError, ValueError) as error:
             raise file_error(archive, _("the archive is damaged: download it again")) from error
@@ -39,7 +39,7 @@ def unpacked(archive: Path, is_needed: Callable[[Path], bool]) -> Iterator[list[
         except OSError as error:
             raise Fatal("MM-DICT-FILE", reason(archive, error)) from error
         try:
-            yield files
+            yield Path(folder), files
         except Fatal as error:
             message = Message(*(text.replace(folder, str(archive)) for text in Message.of(error)))
             raise Fatal(error.code, message) from error

@@ -68,7 +68,7 @@ def load(
 def list_(config: Config = None, json: Json = False) -> None:
     """List the loaded dictionaries and their versions.
 
-    Exit with 1 if a document template needs one that is missing.
+    Exit with 1 if an edition in use needs one that is missing.
     """
     run_and_print(config, ListDictionaries(), json, show)
 
@@ -122,6 +122,6 @@ def show(response: list[DictionaryLine]) -> None:
         if line.sample:
             version += localized(_(" (sample)"))
         missing = ", ".join(line.lacks) if line.version else localized(_("not loaded"))
-        used = " ".join(line.used_by)
+        used = " ".join([*line.used_by, *[localized(_("(optional)"))] * line.is_optional])
         output.add_row(line.oid, line.name, version, str(line.size), used, missing)
     out.print(output)

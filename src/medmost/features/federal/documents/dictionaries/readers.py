@@ -89,7 +89,7 @@ def _is_archive(file: Path) -> bool:
 
 
 def _read_archive(archive: Path) -> dict[str, Dictionary]:
-    with unpacked(archive, lambda file: file.name == INDEX or is_dictionary_file(file)) as members:
+    with unpacked(archive, lambda file: file.name == INDEX or is_dictionary_file(file)) as (__, members):
         files = list(filter(is_dictionary_file, members))
         if any(map(_is_archive, files)):
             raise file_error(archive, _("the archive contains other archives: unpack it first"))

@@ -49,7 +49,7 @@ class DictionaryLine(Struct, kw_only=True):
     """The status of one dictionary.
 
     `version` is None if templates need the dictionary but it is not loaded. `lacks` lists the codes that
-    templates use but the dictionary does not contain.
+    templates use but the dictionary does not contain. It `is_optional` if no edition in use needs it.
     """
 
     oid: str
@@ -60,6 +60,7 @@ class DictionaryLine(Struct, kw_only=True):
     loaded_at: float | None
     used_by: list[str]
     lacks: list[str]
+    is_optional: bool = False
 
 
 @operation("dictionaries.list", Right.STATE)
@@ -67,4 +68,4 @@ class ListDictionaries(Request[list[DictionaryLine]]):
     """List the loaded dictionaries and the missing codes that templates need"""
 
     def exit_code(self, response: list[DictionaryLine]) -> int:
-        return int(any(line.used_by and (line.version is None or line.lacks) for line in response))
+        return int(any(not line.is_optional and (line.version is None or line.lacks) for line in response))

@@ -8,6 +8,7 @@ from medmost.domain.errors import Fatal
 from medmost.features.federal.documents.dictionaries import store as dictionaries
 from medmost.features.federal.documents.dictionaries.loader import import_dictionary, needed
 from medmost.features.federal.documents.dictionaries.model import Dictionary
+from medmost.features.federal.documents.dictionaries.names import name_of
 from medmost.features.federal.documents.dictionaries.schemas import (
     DictionaryLine,
     DictionaryLoad,
@@ -15,7 +16,7 @@ from medmost.features.federal.documents.dictionaries.schemas import (
     ListDictionaries,
     LoadDictionaries,
 )
-from medmost.features.federal.documents.drafts import SIGNER_ROLES_OID
+from medmost.features.federal.documents.drafts import EDITIONS, SIGNER_ROLES_OID
 from medmost.features.federal.documents.edition_choice import KINDS_OF_DOCUMENTS, SHOWN_ON_PORTAL
 from medmost.features.federal.documents.signing_queue import retry_missing_data
 from medmost.mapping.restrictions import ASSIGNING_DICTIONARIES
@@ -84,6 +85,8 @@ async def list_dictionaries(app: App, request: ListDictionaries) -> list[Diction
 
     def read(tx: Transaction) -> list[DictionaryLine]:
         stored = dictionaries.loaded(tx)
+        kinds = app.context.document_kinds or EDITIONS
+        in_use = {edition.number for kind in kinds for edition in app.drafts.in_use(tx, kind)}
         contents = app.drafts.dictionary_cache.get_many(tx, used)
         lines = []
         for oid in sorted({*stored, *used}):
@@ -93,12 +96,13 @@ async def list_dictionaries(app: App, request: ListDictionaries) -> list[Diction
             lines.append(
                 DictionaryLine(
                     oid=oid,
-                    name=metadata.name if metadata else "",
+                    name=metadata.name if metadata else name_of(oid),
                     version=metadata.version if metadata else None,
                     sample=bool(metadata and metadata.sample),
                     size=metadata.size if metadata else 0,
                     loaded_at=metadata.loaded_at if metadata else None,
                     used_by=sorted(editions),
+                    is_optional=in_use.isdisjoint(editions),
                     lacks=sorted(
                         code for code in codes if oid in contents and contents[oid].coding(code) is None
                     ),

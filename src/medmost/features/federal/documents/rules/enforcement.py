@@ -1,7 +1,7 @@
 """Keep a file that violates the ministry's rules from being signed, and retry it when the cause changes.
 
 A stored file has the digest of the package that it passed, so it is validated again only by another package.
-Without a package, nothing here starts a process or runs a statement.
+Without a package, nothing here starts a process.
 """
 
 from collections.abc import Sequence
@@ -52,21 +52,26 @@ class RuleEnforcement:
         self._packages: dict[str, str] = {}
         self._retried_at: dict[int, float] = {}  # by pair ID
 
-    async def approve(self, document: StoredDocument) -> StoredDocument:
+    async def approve(self, document: StoredDocument, *, is_first: bool) -> StoredDocument | WaitReason:
         """Validate a file that is not signed yet, and return it with the digest of the package.
+
+        Args:
+            is_first: No version is registered yet. Such a file of an unverified edition waits for a package.
 
         Raises:
             Refused MM-DOC-RULES: The file violates a rule. The record's unsigned files are deleted.
         """
         contents = document.contents
         validator = self._drafts.validator
-        if contents.by_doctor is not None or await validator.digest(document.edition) in ("", contents.rules):
+        if contents.by_doctor is not None or await validator.digest(document.edition) == contents.rules != "":
             return document
         verdict = await validator.validate(self._drafts.editions[document.edition], contents.file)
-        rules = verdict.violated_rules
+        rules = (verdict if is_first else verdict._replace(is_required=False)).obstacles
         is_discarded = (
             await self._database.write(partial(self._discard, document=document)) if rules else False
         )
+        if is_discarded and verdict.lacks_package:
+            return WaitReason.RULES
         if is_discarded:
             message = _(t"the document violates the ministry's rules. {_stated(rules)}")
             raise Refused(VIOLATION_CODE, message, said=VIOLATION_CODE, reason=_stated(rules).ru)
@@ -121,4 +126,4 @@ def _stated(rules: Sequence[Message]) -> Message:
 def _wake_if_changed(tx: Transaction, packages: str) -> None:
     if settings.setting(tx, _PACKAGES_SETTING) != packages:
         settings.set_setting(tx, _PACKAGES_SETTING, packages)
-        wakeups.release(tx, Side.GOSUSLUGI.value, [WaitReason.SIGNATURE])
+        wakeups.release(tx, Side.GOSUSLUGI.value, [WaitReason.SIGNATURE, WaitReason.RULES])

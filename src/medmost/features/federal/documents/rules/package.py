@@ -30,15 +30,19 @@ _NAMESPACE: Final = re.compile(r"\{(?:urn|http):[^{}]*\}")
 
 
 class Violation(NamedTuple):
-    """The text of a violated rule. It is not certain if the rule could not be evaluated."""
+    """The text of a violated rule. It is not certain if the rule could not be evaluated.
+
+    `element` is the position, in document order, of the first element that violates the rule.
+    """
 
     ru: str
     en: str
     is_certain: bool = True
+    element: int = 0
 
 
-def _unevaluated(message: Message) -> Violation:
-    return Violation(message.ru, message.en, is_certain=False)
+def _unevaluated(message: Message, element: int = 0) -> Violation:
+    return Violation(message.ru, message.en, is_certain=False, element=element)
 
 
 class UnusablePackage(Exception):
@@ -80,7 +84,7 @@ class Package:
         root = self._load(file, lambda tree: tree.getroot())
         if names := schematron.unsupported_elements(root):
             raise self._invalid(file, _(t"unsupported elements: {', '.join(names)}"))
-        if (allowed := schematron.template_ids(root)) and template_id not in allowed:
+        if template_id and (allowed := schematron.template_ids(root)) and template_id not in allowed:
             message = _("the rules are for template_id {allowed}, but edition.yaml has {template_id}")
             raise self._invalid(file, message.format(allowed=", ".join(allowed), template_id=template_id))
         try:
@@ -108,8 +112,11 @@ class Package:
         found = []
         for schema in self._schemas:
             schema.validate(tree)
-            found += [Violation(*_describe_xsd_error(tree, error)) for error in schema.error_log]
-        return list(dict.fromkeys([*found, *self._schematron_violations(document)]))
+            found += [_xsd_violation(tree, error) for error in schema.error_log]
+        distinct: dict[str, Violation] = {}
+        for violation in (*found, *self._schematron_violations(document)):
+            distinct.setdefault(violation.en, violation)
+        return list(distinct.values())
 
     def _schematron_violations(self, document: str) -> list[Violation]:
         try:
@@ -119,15 +126,16 @@ class Package:
             return [_unevaluated(_("the Schematron rules cannot be evaluated for this document"))]
         if schematron.APPLIED not in lines:
             return [_unevaluated(_("no Schematron rule applies to this document"))]
-        return [
-            Violation(line[1:], line[1:])
-            if line.startswith(schematron.VIOLATED)
-            else _unevaluated(
-                _("{rule} (this rule cannot be evaluated for the document)").format(rule=line[1:])
-            )
-            for line in lines
-            if line != schematron.APPLIED
-        ]
+        found = []
+        for line in lines:
+            element, __, rule = line[1:].partition(" ")
+            if line.startswith(schematron.VIOLATED):
+                found.append(Violation(rule, rule, element=int(element)))
+            elif line != schematron.APPLIED:
+                found.append(
+                    _unevaluated(_(t"{rule} (this rule cannot be evaluated for the document)"), int(element))
+                )
+        return found
 
 
 def files_of(folder: Path) -> list[Path]:
@@ -139,7 +147,7 @@ def files_of(folder: Path) -> list[Path]:
     )
 
 
-def _describe_xsd_error(root: etree._Element, error: Any) -> Message:
+def _xsd_violation(root: etree._Element, error: Any) -> Violation:
     """Return an XSD error with the path of its element, and without the value that it quotes."""
     prefixes = {
         prefix: uri for node in root.iter(etree.Element) for prefix, uri in node.nsmap.items() if prefix
@@ -159,7 +167,8 @@ def _describe_xsd_error(root: etree._Element, error: Any) -> Message:
             if expected
             else reason
         )
-    return verbatim("XSD: {path}: {reason}").format(path=path, reason=reason)
+    message = verbatim("XSD: {path}: {reason}").format(path=path, reason=reason)
+    return Violation(message.ru, message.en, element=list(root.iter(etree.Element)).index(element))
 
 
 def _url_of(file: Path) -> str:

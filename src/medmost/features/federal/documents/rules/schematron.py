@@ -67,8 +67,8 @@ def _step(element: etree._Element) -> str:
     condition = quoteattr(test if element.tag == f"{_SCH}report" else f"not(({test}))")
     message = " ".join(_text(element).split()) or test
     return (
-        f"<xsl:try><xsl:if test={condition}>{_line(VIOLATED + message)}</xsl:if>"
-        f"<xsl:catch>{_line(FAILED + message)}</xsl:catch></xsl:try>"
+        f"<xsl:try><xsl:if test={condition}>{_finding(VIOLATED, message)}</xsl:if>"
+        f"<xsl:catch>{_finding(FAILED, message)}</xsl:catch></xsl:try>"
     )
 
 
@@ -78,6 +78,12 @@ def _text(element: etree._Element) -> str:
     if element.tag.removeprefix(_SCH) in _VALUES:
         return "…"
     return (element.text or "") + "".join(_text(child) + (child.tail or "") for child in element)
+
+
+def _finding(prefix: str, message: str) -> str:
+    """Print the position of the current element in document order, and a message."""
+    position = '<xsl:value-of select="max((count(ancestor-or-self::* | preceding::*) - 1, 0))"/>'
+    return f"<xsl:text>{prefix}</xsl:text>{position}{_line(' ' + message)}"
 
 
 def _line(text: str) -> str:

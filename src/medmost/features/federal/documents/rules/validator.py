@@ -15,6 +15,7 @@ from typing import Any, Final, NamedTuple
 import orjson
 import structlog
 
+from medmost.domain.wait_reasons import WaitReason
 from medmost.features.federal.documents.cda.editions import Edition
 from medmost.features.federal.documents.cda.parse import without_creation_time
 from medmost.features.federal.documents.rules.package import Violation, files_of
@@ -33,15 +34,25 @@ log = structlog.get_logger()
 
 
 class Verdict(NamedTuple):
-    """The result of a validation. `package` is the package's digest, or empty if none could be used."""
+    """The result of a validation. `package` is the package's digest, or empty if none could be used.
+
+    `is_required` means that the edition is not verified, so that a file must pass every rule.
+    """
 
     package: str = ""
     violations: tuple[Violation, ...] = ()
+    is_required: bool = False
 
     @property
-    def violated_rules(self) -> list[Message]:
-        """The rules that are certainly violated, without those that could not be evaluated."""
-        return [Message.of(violation) for violation in self.violations if violation.is_certain]
+    def lacks_package(self) -> bool:
+        return self.is_required and not self.package
+
+    @property
+    def obstacles(self) -> list[Message]:
+        """The reasons why the file may not be signed. A verified edition passes an unevaluated rule."""
+        if self.lacks_package:
+            return [Message.of(WaitReason.RULES)]
+        return [Message.of(item) for item in self.violations if item.is_certain or self.is_required]
 
 
 class Validator:
@@ -80,12 +91,12 @@ class Validator:
         """Validate a file, unless this package has seen one that differs at most in its date."""
         if self._package_folder(edition.number) is None:
             self.missing.add(edition.number)
-            return Verdict()
+            return Verdict(is_required=not edition.is_verified)
         # A caller that is canceled must not leave its response for the next caller to read.
         task = asyncio.create_task(self._validate(edition, file))
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)
-        return await asyncio.shield(task)
+        return (await asyncio.shield(task))._replace(is_required=not edition.is_verified)
 
     async def _validate(self, edition: Edition, file: bytes) -> Verdict:
         number = edition.number
@@ -177,7 +188,9 @@ class _Runner:
         self.error = message.format(folder=self._folder, reason=reason)
         self.restart_at = time.monotonic() + RESTART_SECONDS
         if self._logs_errors:
-            log.warning("documents are offered for signing without validation", why=self.error.en)
+            log.warning(
+                "documents are not validated, and those of an unverified edition wait", why=self.error.en
+            )
 
     async def close(self) -> None:
         process, self._process = self._process, None

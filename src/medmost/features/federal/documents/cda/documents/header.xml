@@ -1,10 +1,10 @@
-{# The header that all editions share. #}
+{# The header that all editions share. In newer ones, the caller supplies the code, and only the author signs. #}
 {% macro beginning(type, template_id, name) %}
 <realmCode code="RU"/>
 <typeId root="2.16.840.1.113883.1.3" extension="POCD_MT000040"/>
 <templateId root="{{ template_id }}"/>
 <id root="{{ organization.system }}.51" extension="{{ document.number }}"/>
-<code {{ code("1.2.643.5.1.13.13.11.1522", type) }}/>
+{% if caller is defined %}{{ caller() }}{% else %}<code {{ code("1.2.643.5.1.13.13.11.1522", type) }}/>{% endif +%}
 <title>{{ name }}</title>
 <effectiveTime value="{{ document.created | time }}"/>
 {% if record.access_label is defined and record.access_label and record.access_label != "normal" %}
@@ -58,11 +58,13 @@
     </receivedOrganization>
   </intendedRecipient>
 </informationRecipient>
+{% if caller is not defined %}
 <legalAuthenticator>
   <time nullFlavor="NI"/>
   <signatureCode nullFlavor="NI"/>
   <assignedEntity>{{ doctor() }}</assignedEntity>
 </legalAuthenticator>
+{% endif %}
 {% endmacro %}
 
 {# Editions 75 and 110 require an explicit type on some elements. Later editions forbid it. #}
@@ -82,7 +84,7 @@
 <name>
   <family>{{ last_name }}</family>
   <given>{{ first_name }}</given>
-  {% if patronymic %}<identity:Patronymic xsi:type="ST">{{ patronymic }}</identity:Patronymic>{% endif %}
+  {% if patronymic %}<identity:Patronymic{% if edition.number != "220" %} xsi:type="ST"{% endif %}>{{ patronymic }}</identity:Patronymic>{% endif %}
 </name>
 {% endmacro %}
 

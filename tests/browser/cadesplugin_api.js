@@ -2,7 +2,7 @@
 // Unlike the real plug-in, it fails on any call that is out of order or starts before the previous one has ended.
 "use strict";
 (() => {
-  const plugin = (window.plugin = { certificates: [], errors: {}, isMissing: false, signatures: 0, ...window.plugin });
+  const plugin = (window.plugin = { certificates: [], onToken: [], errors: {}, isMissing: false, signatures: 0, ...window.plugin });
   const hidden = new WeakMap(); // the state of each object
   let isCalling = false;
 
@@ -37,6 +37,7 @@
     state: { snils },
     properties: {
       SubjectName: () => subject ?? Promise.reject({ message: "The data is invalid. (0x8007000D)" }),
+      Thumbprint: () => JSON.stringify([subject, from, until]),
       ValidFromDate: () => day(from),
       ValidToDate: () => day(until),
     },
@@ -49,13 +50,16 @@
         Certificates() {
           check(state.isOpen, "the store is closed");
           return object({
-            properties: { Count: () => plugin.certificates.length },
-            methods: { Item: (number) => certificate(plugin.certificates[number - 1]) },
+            properties: { Count: () => state.stored.length },
+            methods: { Item: (number) => certificate(state.stored[number - 1]) },
           });
         },
       },
       methods: {
-        Open(...args) { state.isOpen = args.join() === "2,My,2"; },
+        Open(...args) {
+          state.stored = { "2,My,2": plugin.certificates, 100: plugin.onToken }[args.join()];
+          state.isOpen = Boolean(state.stored);
+        },
         Close() { state.isOpen = false; },
       },
     }),
@@ -82,6 +86,7 @@
           check(attribute?.name === 0 && attribute.value instanceof Date, "the signing time is missing");
           const message = plugin.errors[plugin.signatures]; // the error that follows this number of signatures
           delete plugin.errors[plugin.signatures];
+          if (message === "exit") await new Promise(() => {});
           if (message) throw { message };
           plugin.signatures++;
           return (await window.signWithToken(state.content, snils)).replace(/.{64}/g, "$&\r\n");
@@ -102,6 +107,7 @@
     CAPICOM_AUTHENTICATED_ATTRIBUTE_SIGNING_TIME: 0,
     CADESCOM_BASE64_TO_BINARY: 1,
     CADESCOM_CADES_BES: 1,
+    CADESCOM_CONTAINER_STORE: 100,
     getLastError: (error) => error.message,
     CreateObjectAsync: call((name) => {
       const state = {};

@@ -170,6 +170,31 @@ async def test_only_the_selected_and_displayed_files_are_signed(
     assert await accessibility_problems(page) == []
 
 
+async def test_certificates_on_a_token_are_offered_once_each(
+    env: ConsoleEnv, browser: MonitoredBrowser
+) -> None:
+    await add_results(env, result("plain"))
+    page = await open_in_memory(
+        browser, env, [], onToken=[certificate(DOCTOR), certificate(DOCTOR, "ГП № 2")]
+    )
+    await expect(page.locator("#certificate option")).to_contain_text(["Выберите", "ГП № 1", "ГП № 2"])
+    await expect(page.locator("#certificate option")).to_have_count(3)
+
+
+async def test_exit_of_the_native_program_keeps_the_finished_signatures(
+    env: ConsoleEnv, browser: MonitoredBrowser
+) -> None:
+    await add_results(env, *(result(f"r{number}") for number in range(3)))
+    page = await open_in_memory(browser, env, [], errors={2: "exit"})
+    await expect(page.locator("#sign")).to_be_enabled()
+    await page.clock.install()
+    await page.locator("#sign").click()
+    await expect(page.locator("[data-document]")).to_have_count(1, timeout=20_000)
+    assert len(await unsigned(env)) == 1
+    await page.clock.fast_forward(121_000)
+    await expect(page.locator("[data-failure=stopped]")).to_contain_text("перестал отвечать")
+
+
 async def test_every_failure_has_a_sentence_and_keeps_the_earlier_signatures(
     env: ConsoleEnv, browser: MonitoredBrowser
 ) -> None:

@@ -16,6 +16,7 @@ def document_facts(doc: Doc | None) -> dict[str, Any]:
 
     - `specimens`: the specimen of each row, or "" if it is unknown. The field `specimen` then does not apply.
     - `listed_specimens`: all specimens of such a result.
+    - `collected_at`: the time of collection, if it is not on the day of the report's own date.
     - `signer`: the reference to the doctor who signs, if the fields describe another person or post.
     - `employers`: the OIDs of the signer's employers, unless the signer works at the record's clinic.
     - `performers`: the OID and the name of each organization, if one of them is not the employer.

@@ -1,10 +1,12 @@
 """Sample documents, rendered with the simulator's dictionaries or with the official ones."""
 
 import re
+from collections.abc import Mapping
 from datetime import datetime
 from functools import cache
 from pathlib import Path
 from tempfile import TemporaryDirectory
+from types import MappingProxyType
 from typing import Any
 
 from medmost.domain.record import Side
@@ -60,7 +62,7 @@ def make(
     editions: dict[str, Edition] = EDITIONS,
     among: tuple[str, ...] = ("186", "174", "170"),
     clinic_codes: ClinicCodes | None = None,
-    facts: dict[str, Any] | None = None,
+    facts: Mapping[str, Any] | None = MappingProxyType({}),
 ) -> tuple[Edition, RenderedDocument]:
     edition = edition_of([editions[name] for name in among], kind, record)
     assert edition is not None
@@ -73,7 +75,7 @@ def make(
         number=number,
         systems={},
         created=CREATED,
-        facts=facts or {},
+        facts=facts,
     )
     lookup = samples() if dictionaries is None else dictionaries
     return edition, render(edition, data, lookup, document_titles(KINDS, kind), clinic_codes)

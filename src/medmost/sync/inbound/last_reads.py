@@ -11,7 +11,6 @@ from typing import Final
 from medmost.domain.errors import MedmostError
 from medmost.domain.record import POLICY, Observation
 from medmost.domain.states import Presence
-from medmost.mapping.document_facts import document_facts
 from medmost.store.database import Database
 from medmost.store.transaction import Transaction
 from medmost.sync.inbound.ingest import ingest_read
@@ -63,12 +62,7 @@ class LastReads:
             return {}, False
         card = current_card(tx, self._context, row.patient_index)
         sources: _Sources = {
-            (item.kind, item.emias.ref or ""): (
-                item.emias.version,
-                item.emias.current,
-                item.hold,
-                document_facts(item.emias.doc),
-            )
+            (item.kind, item.emias.ref or ""): (item.emias.version, item.emias.current, item.hold)
             for item in (row.pair, *([card.pair] if card else []))
         }
         return sources, row.pair.reads.suspicion is not None
@@ -82,11 +76,7 @@ class LastReads:
         for kind in sorted({kind for kind, _ in wanted}, key=lambda kind: kind != POLICY):
             records += await self._read(kind, {ref for other, ref in wanted if other == kind})
         if records:
-            # The version of a FHIR record does not cover its doctor's roles, or what an upgrade reads in it.
-            is_composed = bool(self._context.normalized_kinds)
-            await ingest_read(
-                self._context, self._database, records, requested_at, compares_content=is_composed
-            )
+            await ingest_read(self._context, self._database, records, requested_at)
         return {(record.kind, record.ref) for record in records}
 
     async def _read(self, kind: str, refs: Collection[str]) -> list[Observation]:

@@ -38,6 +38,7 @@
   });
   document.addEventListener("toggle", updateControls, true);
   updateControls();
+  history.replaceState(null, "", location.href); // so that a reload does not repeat an upload
   if (!bar) return;
 
   // Display the server's new list. A document stays selected only if the doctor has seen and selected the same file.
@@ -155,6 +156,16 @@
     }
   }
 
+  // If the plug-in's native program exits, its calls never end. A call can also wait for the PIN, so the finished
+  // signatures are uploaded long before the page gives up.
+  async function inTime(call) {
+    const pending = Symbol();
+    const within = (seconds) => Promise.race([call, new Promise((resolve) => setTimeout(resolve, seconds * 1000, pending))]);
+    if ((await within(5)) === pending && unsent.size) await send().catch(() => {}); // a later upload reports the error
+    if ((await within(120)) === pending) throw new Failure("stopped");
+    return call;
+  }
+
   // Return an attribute of a distinguished name, in which a quoted value has doubled quotes.
   function attribute(name, keys) {
     const [, quoted, plain] = name.match(new RegExp(`(?:^|, ?)(?:${keys})=(?:"((?:[^"]|"")*)"|([^,]*))`, "i")) ?? [];
@@ -172,14 +183,28 @@
     return [...names, `${text("until")} ${until.toLocaleDateString("ru")}`].join(" · ");
   }
 
+  // A certificate can be in the personal store, on a token or in both. A store that is empty may fail to open.
   async function findCertificates() {
+    const personal = [cadesplugin.CAPICOM_CURRENT_USER_STORE, cadesplugin.CAPICOM_MY_STORE, cadesplugin.CAPICOM_STORE_OPEN_MAXIMUM_ALLOWED];
+    const found = new Map(), errors = [];
+    for (const location of [[cadesplugin.CADESCOM_CONTAINER_STORE], personal]) {
+      try {
+        for (const item of await certificatesIn(location)) found.set(item.id, item);
+      } catch (error) {
+        if (errors.push(error) === 2) throw error;
+      }
+    }
+    return [...found.values()];
+  }
+
+  async function certificatesIn(location) {
     const store = await cadesplugin.CreateObjectAsync("CAdESCOM.Store");
-    await store.Open(cadesplugin.CAPICOM_CURRENT_USER_STORE, cadesplugin.CAPICOM_MY_STORE, cadesplugin.CAPICOM_STORE_OPEN_MAXIMUM_ALLOWED);
+    await store.Open(...location);
     const stored = await store.Certificates, count = await stored.Count, found = [];
     for (let number = 1; number <= count; number++) {
       const certificate = await stored.Item(number);
       const label = await labelOf(certificate).catch(() => null); // an unreadable certificate does not hide the others
-      if (label) found.push({ certificate, label });
+      if (label) found.push({ certificate, label, id: (await certificate.Thumbprint) ?? label });
     }
     await store.Close();
     return found;
@@ -187,7 +212,7 @@
 
   async function listCertificates() {
     try {
-      certificates = await findCertificates();
+      certificates = await inTime(findCertificates());
       if (!certificates.length) throw new Failure("no-certificate");
     } catch (error) {
       const failure = asFailure(error);
@@ -218,11 +243,11 @@
 
   async function signRows(selected, certificate) {
     await csrfToken(); // do not ask for the PIN if the session has ended
-    const signer = await createSigner(certificate);
+    const signer = await inTime(createSigner(certificate));
     for (const [index, row] of selected.entries()) {
       byId("signing-progress").textContent = `${text("progress")} ${index + 1} / ${selected.length}`;
       const file = await displayedFile(row);
-      if (file) unsent.set(row.dataset.document, await detachedSignature(signer, file));
+      if (file) unsent.set(row.dataset.document, await inTime(detachedSignature(signer, file)));
       else report(new Failure("changed", checkboxOf(row).getAttribute("aria-label")));
     }
   }

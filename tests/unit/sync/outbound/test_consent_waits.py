@@ -6,8 +6,8 @@ from functools import partial
 from pathlib import Path
 
 import pytest
-from msgspec.structs import replace
 
+from medmost.config.system_files import with_channels
 from medmost.domain.consents.consent_scope import Scope, decode_scope
 from medmost.domain.record import Side
 from medmost.domain.rollout.stages import Stage
@@ -35,7 +35,7 @@ from support.documents.clinic import (
     waiting,
 )
 from support.fakes.remd import Register
-from support.memory.app import ManualClock, MemoryEnv, memory_env
+from support.memory.app import ManualClock, MemoryEnv, mappings, memory_env
 from support.memory.citizen import citizen_pages, default_terms, session_of
 from support.memory.patients import ANNA, PATIENTS, records, register_patients, result
 
@@ -130,8 +130,9 @@ async def test_result_arrives_after_the_citizen_accepts_the_new_text(tmp_path: P
 def test_federal_consent_covers_vaccinations_before_they_are_sent(channel: str, is_covered: bool) -> None:
     def terms(vaccination: str) -> Terms:
         channels = {"result": channel, "vaccination": vaccination}
-        kinds = default_terms().kinds
-        return default_terms(kinds=tuple(replace(k, channel=channels.get(k.name, k.channel)) for k in kinds))
+        return default_terms(
+            kinds=tuple(entry.kind for entry in with_channels(mappings(), channels).values())
+        )
 
     before, after = terms("none"), terms("remd")
     text = consent_text(before, builtin_template(), "en")

@@ -49,6 +49,15 @@ async def test_link_leads_to_the_current_main_report(status, forms, linked):
     assert fields["document_url"] == (linked and f"https://lab.example/{linked}")
 
 
+@pytest.mark.parametrize(("file_at", "text_at"), [(FIRST, SOON), (SOON, FIRST)])
+async def test_formats_of_one_correction_are_all_current(file_at, text_at):
+    forms = [file("new", file_at, "Исправленное заключение"), TEXTS[1] | {"creation": text_at}]
+    fields = await FhirClinic(patient(), report(status="corrected", presentedForm=forms)).fields(
+        "result", "r"
+    )
+    assert (fields["document_url"], "редакция" in fields["conclusion"]) == (forms[0]["url"], False)
+
+
 async def test_each_text_names_its_edition():
     clinic = FhirClinic(patient(), report(status="corrected", presentedForm=TEXTS))
     assert (await clinic.fields("result", "r"))["conclusion"].splitlines()[1:5] == [

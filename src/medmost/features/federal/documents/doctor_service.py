@@ -59,7 +59,8 @@ async def list_own_documents(app: App, request: ListOwnDocuments) -> OwnDocument
         disclose(View.LIST, *(document.pair for document in signed))
         return OwnDocuments(
             rows=[_unsigned_row(app, work, document, registered.get(document.pair)) for document in unsigned],
-            has_more=len(queue) > MAX_BATCH,
+            later=len(queue) - len(batch),
+            is_capped=len(queue) == MAX_RANKED,
             is_registry_failing=RouteName.REMD in streaks.failing_since(tx),
             signed=[_signed_row(app, work, document) for document in signed],
         )

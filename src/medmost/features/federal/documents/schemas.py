@@ -155,7 +155,8 @@ class OwnDocuments(Struct):
     """A doctor's next unsigned documents, and the latest of those that were signed in the last week."""
 
     rows: list[OwnDocument] = []
-    has_more: bool = False
+    later: int = 0  # the number of documents after this batch
+    is_capped: bool = False  # there may be even more
     signed: list[SignedDocument] = []
     is_registry_failing: bool = False  # calls to REMD fail, so the signed documents wait
 

@@ -46,7 +46,10 @@ def _filters(request: WebRequest) -> dict[str, Any]:
 
 def checked_signature(signature: bytes) -> bytes:
     """Return the contents of an uploaded signature. Raise Refused if it is empty or too large."""
-    if not 0 < len(signature) <= MAX_SIGNATURE_BYTES:
+    if len(signature) > MAX_SIGNATURE_BYTES:
+        message = _("the file is larger than {size} KB; a detached signature (.sig, .p7s) omits the document")
+        raise invalid_signature(message.format(size=MAX_SIGNATURE_BYTES // 1024))
+    if not signature:
         raise invalid_signature(_("select a signature file (.sig, .p7s)"))
     return signature
 

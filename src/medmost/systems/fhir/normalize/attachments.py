@@ -21,6 +21,8 @@ _CORRECTED_TITLE = re.compile(r"исправл|корректир|редакци
 _ADDENDUM_TITLE = re.compile(r"дополнени|дополнительн|приложени|addend|appendix|supplement", re.IGNORECASE)
 _ONE_EDITION = timedelta(hours=1)
 """Files that are created within this time belong together, such as a report and its chart."""
+_ONE_ISSUE = timedelta(minutes=1)
+"""Corrections that are created within this time are formats of one edition."""
 _EARLIER = "Прежняя редакция"
 _LATEST = "Последняя редакция"
 
@@ -75,7 +77,7 @@ def _edition_headings(forms: list[Doc], *, is_corrected: bool) -> dict[int, str]
     ]
     corrections = [at for at, form in dated if _CORRECTED_TITLE.search(string(form, "title"))]
     if corrections:
-        start = max(corrections)
+        start = min(at for at in corrections if max(corrections) - at <= _ONE_ISSUE)
     elif is_corrected and dated:
         first = _first_word(min(dated, key=lambda entry: entry[0])[1])
         dated = [(at, form) for at, form in dated if _first_word(form) == first]  # others are addenda

@@ -21,6 +21,7 @@ from medmost.systems.fhir.datatypes import (
     UnreadableError,
     copied,
     date_text,
+    day_of,
     descendants,
     element,
     elements,
@@ -50,6 +51,7 @@ from medmost.systems.fhir.normalize.notes import (
 )
 from medmost.systems.fhir.normalize.observations import (
     ResultRow,
+    Specimen,
     critical_remark,
     row_of,
 )
@@ -95,6 +97,8 @@ def diagnostic_report(
     performers = _set_performers(doc, graph)
     taken_at = effective(doc) or earliest_time(rows, specimens)
     context, details = add_context(rows, specimens, string(doc["code"], "text"), taken_at)
+    if not any(map(effective, observations)):
+        _set_collection_time(doc, [*specimens, *filter(None, (row.specimen for row in rows))], taken_at)
     doc["contained"] = [row.doc | {"code": row.doc["code"] | {"text": _marked_name(row)}} for row in rows]
     findings = [label(concept) or answer(concept) for concept in elements(doc, "conclusionCode")]
     doc.pop("conclusionCode", None)
@@ -301,6 +305,13 @@ def _set_times(doc: Doc, taken: str) -> list[str]:
         doc["effectiveDateTime"] = taken
     trim_fractions(doc, "effectiveDateTime", "issued")
     return [STUDY_DATE + date_text(taken)] if is_partial(taken) else []
+
+
+def _set_collection_time(doc: Doc, specimens: list[Specimen], taken_at: str) -> None:
+    """State for the document when the specimens were collected, if that was on one day before the study."""
+    times = {earliest_time([], [specimen]) for specimen in specimens}
+    if len(set(map(day_of, times))) == 1 and not is_partial(first := min(times)):
+        add_document_facts(doc, collected_at=day_of(first) != day_of(taken_at) and first)
 
 
 def _set_service(doc: Doc, terms: Terminology) -> None:

@@ -39,7 +39,7 @@ def test_number_with_any_other_unit_is_sent_as_text(unit: str | None) -> None:
     document = result({"unit": unit})
     value = f"134.5 {unit or ''}".strip()
     assert (codes_in(document.body, "11.1358"), texts(document)) == (set(), [value])
-    assert f"{value}, референсный интервал 120–160, норма" in read_preview(document.body).sections[-1][1][0]
+    assert f"{value}, референсный интервал 120–160, норма" in read_preview(document.body).sections[-1][1][1]
 
 
 def test_rows_without_a_code_or_a_value_stay_in_the_readable_part() -> None:
@@ -50,7 +50,7 @@ def test_rows_without_a_code_or_a_value_stay_in_the_readable_part() -> None:
         {"code": "1017375", "name": "Эритроциты", "value": None, "flag": "low"},
     )
     assert codes_in(document.body, "11.1080") == {ROW["code"]}
-    assert read_preview(document.body).sections[-1][1][1:4] == [
+    assert read_preview(document.body).sections[-1][1][2:5] == [
         "Ферритин: 134.5 г/л, референсный интервал 120–160, выше нормы",
         "Индекс: 134.5 г/л, референсный интервал 120–160, норма",
         "Эритроциты, г/л, референсный интервал 120–160, ниже нормы",
@@ -83,7 +83,7 @@ def test_flag_that_the_dictionary_does_not_have_stays_in_the_readable_part() -> 
     without_normal = type(flags)(flags.oid, flags.version, flags.name, flags.columns, flags.rows[1:])
     document = result(dictionaries=samples() | {flags.oid: without_normal})
     assert b'<interpretationCode nullFlavor="NI"/>' in document.body
-    assert read_preview(document.body).sections[-1][1][0].endswith("норма")
+    assert read_preview(document.body).sections[-1][1][1].endswith("норма")
 
 
 def test_missing_dictionary_of_units_does_not_turn_numbers_into_text() -> None:
@@ -126,7 +126,9 @@ def test_right_document_of_release_0_9_is_reproduced_so_that_its_signature_stays
         document = make("vaccination", example("vaccination"))[1]
     else:
         category = "laboratory" if edition in ("186", "75") else "diagnostic"
-        document = result(*RELEASED_ROWS, edition=edition, category=category, study_code="7014145")
+        record = example("result", category=category, study_code="7014145")
+        record["observations"] = [record["observations"][0] | row for row in RELEASED_ROWS]
+        document = make("result", record, among=(edition,), facts=None)[1]
     assert hashlib.sha256(document.body).hexdigest()[:12] == digest
 
 

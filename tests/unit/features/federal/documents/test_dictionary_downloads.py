@@ -235,8 +235,12 @@ def test_workbook_without_a_needed_column_is_rejected(tmp_path, header) -> None:
 
 async def test_list_names_the_dictionaries_that_choose_the_edition(tmp_path) -> None:
     async with memory_env(tmp_path, channels=CHANNELS) as env:
-        app = SimpleNamespace(database=env.database, drafts=DraftBuilder(env.context, EDITIONS))
+        app = SimpleNamespace(
+            context=env.context, database=env.database, drafts=DraftBuilder(env.context, EDITIONS)
+        )
         request = ListDictionaries()
         missing = {line.oid: line for line in await list_dictionaries(app, request) if line.version is None}
     assert request.exit_code([missing[KINDS_OF_DOCUMENTS]]) == 1
     assert request.exit_code([missing[SHOWN_ON_PORTAL]]) == 0
+    assert [oid for oid, line in missing.items() if line.name in ("", oid)] == []
+    assert [missing[NSI + oid].is_optional for oid in ("11.1081", "99.2.1019")] == [True, False]

@@ -130,7 +130,7 @@ async def test_documents_that_need_attention_come_before_a_full_batch(env, docto
     page = await page_of(doctor)
     *first, last = (text.split()[0] for text in texts(page, "//*[@data-study]"))
     assert (sorted(first), last) == (["corrected", "low", "returned"], "normal0")
-    assert texts(page, "//h1") == ["My documents 4+"]
+    assert texts(page, "//h1") == ["My documents 7"]
 
 
 @pytest.mark.parametrize(
@@ -275,7 +275,7 @@ async def test_unusable_archive_is_explained_and_affects_no_other_file(env, doct
         "no signatures": zipped({"1.xml": b"<a/>"}),
         "password": bytes(encrypted),
         "compression method": zipped(good, zipfile.ZIP_BZIP2),
-        "select a signature file": zipped({"1.xml.sig": bytes(MAX_SIGNATURE_BYTES + 1)}),
+        "the file is larger than": zipped({"1.xml.sig": bytes(MAX_SIGNATURE_BYTES + 1)}),
         "must start with": zipped({"inner.zip": zipped(good)}),
     }
     files = {f"{number}.zip": archive for number, archive in enumerate(archives.values())}

@@ -145,7 +145,7 @@ def test_dimensionless_unit_is_omitted_from_the_text(number: str, unit: str, tex
     rows = hemoglobin(name="МНО", value="3", unit=unit, low=None, high=None)
     category = "laboratory" if number == "186" else "diagnostic"
     root = render(number, observations=rows, category=category, study_code="7014145")
-    assert next(root.iter("{*}paragraph")).text == text
+    assert text in [paragraph.text for paragraph in root.iter("{*}paragraph")]
     if number == "186":
         assert root.find(".//{*}observation/{*}value").text == text.removeprefix("МНО: ")
 
@@ -153,6 +153,6 @@ def test_dimensionless_unit_is_omitted_from_the_text(number: str, unit: str, tex
 @pytest.mark.parametrize(("number", "category"), [("186", "laboratory"), ("174", "diagnostic")])
 def test_each_line_of_a_conclusion_is_a_paragraph(number: str, category: str) -> None:
     conclusion = "Критическое значение\r\n\nКалий <2"
-    root = render(number, conclusion=conclusion, category=category, study_code="7014145")
+    root = render(number, conclusion=conclusion, document_url=None, category=category, study_code="7014145")
     paragraphs = [paragraph.text for paragraph in root.iter("{*}paragraph")]
     assert paragraphs[-2:] == ["Критическое значение", "Калий <2"]

@@ -16,7 +16,7 @@ from support.documents.samples import EDITIONS, NUMBER, example, make, samples
 OPTIONAL = (
     "access_label infection "
     "document_id policy_number category doctor_name doctor_patronymic conclusion document_url "
-    "code title status "
+    "code title status issued_at "
     "study_code dose reaction series cancel_reason device"
 ).split()
 """Fields that a laboratory report or a vaccination certificate does not include or does not require."""

@@ -1,5 +1,6 @@
 """A clinic's own codes and spellings: the setting, `documents check`, `check` and restrictions."""
 
+import re
 import tomllib
 from pathlib import Path
 from types import SimpleNamespace
@@ -77,7 +78,9 @@ async def codes_by_result(env, dictionary: str) -> dict[str, set[str]]:
     await deliver(env)
     files = [document.contents.file for document in await waiting(env)]
     return {
-        file.decode().rpartition("<paragraph>")[2].partition("<")[0]: codes_in(file, dictionary)
+        re.findall(r"<paragraph>(?!К результату приложен)([^<]*)", file.decode())[-1]: codes_in(
+            file, dictionary
+        )
         for file in files
     }
 

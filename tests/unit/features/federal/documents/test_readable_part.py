@@ -3,13 +3,12 @@
 import pytest
 from lxml import etree
 
-from medmost.domain.record import Side
 from medmost.domain.states import DocumentState
 from medmost.features.federal.documents.cda.preview import read_preview
 from medmost.features.federal.documents.drafts import DraftBuilder, Wording
 from medmost.store.channels import documents
 from medmost.systems.fhir.normalize import report
-from support.documents.clinic import CHANNELS, deliver, restart, sign, sign_all, signature, waiting
+from support.documents.clinic import CHANNELS, deliver, restart, sign_all, waiting
 from support.documents.fhir_laboratory import BLOOD, documents_in, hemoglobin, laboratory, signed_report
 from support.documents.samples import MAPPINGS, example, make
 from support.documents.schematron import FOLDER, MISSING, schema, validation_errors
@@ -127,6 +126,23 @@ async def test_value_is_coded_only_under_its_own_specimen(tmp_path, listed, own,
         assert ["(Кровь венозная)" in line for line in rows] == [True, False]
 
 
+@pytest.mark.parametrize("link", [{}, {"specimen": ref("Specimen/u")}])
+async def test_each_date_has_its_own_name_and_the_time_of_issue_is_optional(tmp_path, link) -> None:
+    clinic = laboratory(BLOOD | {"collection": {"collectedDateTime": "2026-08-30T08:00:00+03:00"}})
+    clinic.put(hemoglobin(141) | link)
+    clinic.put({name: value for name, value in signed_report("Observation/o").items() if name != "issued"})
+    async with clinic.synchronized(tmp_path, documents_in(tmp_path), channels=CHANNELS) as app:
+        await deliver(app)
+        (document,) = await waiting(app)
+    dates = [line for line in read_preview(document.contents.file).lines if line.startswith("Дата")]
+    assert dates == ["Дата взятия биоматериала: 30.08.2026", "Дата исследования: 01.09.2026"]
+    root = etree.fromstring(document.contents.file)
+    times = [
+        root.find(f".//{{*}}{name}/{{*}}effectiveTime").get("value") for name in ("procedure", "serviceEvent")
+    ]
+    assert times == ["202608300800+0300", "202609010810+0300"]
+
+
 def write_without_explanations(patch: pytest.MonkeyPatch) -> None:
     """Read records, and render and store their documents, as release 0.12.0 did."""
     build = DraftBuilder.build
@@ -168,7 +184,7 @@ async def test_upgrade_asks_for_no_second_signature(tmp_path, state) -> None:
             assert set(register.registered.values()) <= {document.contents.file}
 
 
-async def test_last_read_corrects_a_file_that_was_made_from_a_record_of_the_earlier_release(tmp_path) -> None:
+async def test_verification_corrects_an_unsigned_file_of_the_earlier_release(tmp_path) -> None:
     clinic = laboratory()
     clinic.put(*two_values(["u", "urine"], "u", "urine"))
     register = Register()
@@ -178,12 +194,8 @@ async def test_last_read_corrects_a_file_that_was_made_from_a_record_of_the_earl
             await restart(app, tmp_path, remd=register.at(tmp_path))
             (document,) = await waiting(app)
             assert coded_specimens(document.contents.file) == ["Кровь венозная"] * 2
-            await sign(
-                app, document, await signature(tmp_path, document.contents.file, document.contents.doctor)
-            )
             patch.undo()
-            app.context.clock.skipped_seconds += 1
-            for _ in range(3):  # without a poll
-                await app.engine.deliverers[Side.GOSUSLUGI]._run_once()
+            assert await verify(clinic, app, "result") == 0
+            await deliver(app)
             (document,) = await waiting(app)
     assert coded_specimens(document.contents.file) == ["Кровь венозная", "Моча"]

@@ -200,4 +200,4 @@ async def test_canceled_caller_leaves_no_response_for_the_next_one(tmp_path, val
             await asyncio.sleep(0)
         first.cancel()
         verdict = await rules.validate(EDITIONS["186"], file.format("").encode())
-    assert (bool(verdict.package), verdict.violated_rules) == (True, [])
+    assert (bool(verdict.package), verdict.obstacles) == (True, [])

@@ -170,7 +170,7 @@ async def test_failed_validator_makes_the_package_unusable(
 
         monkeypatch.undo()
         rules._runners["186"].restart_at -= validator.RESTART_SECONDS
-        assert [rule.en for rule in (await rules.validate(EDITIONS["186"], file)).violated_rules] == ["У1-3"]
+        assert [rule.en for rule in (await rules.validate(EDITIONS["186"], file)).obstacles] == ["У1-3"]
 
 
 @pytest.mark.slow

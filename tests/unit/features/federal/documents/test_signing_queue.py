@@ -112,7 +112,7 @@ async def test_record_change_removes_the_old_file_from_the_queue(tmp_path: Path)
             1,
             True,
         )
-        env.emias.edit("result", ref, documentUrl=None)  # this field is not in the document
+        env.emias.edit("result", ref, serviceCode="B03.016.003")  # this field is not in the document
         await deliver(env)
         assert [document.uid for document in await waiting(env)] == [new.uid]
 
@@ -209,7 +209,7 @@ async def test_status_asks_for_no_action_while_only_a_preliminary_result_waits(t
     [
         ("result", "186", "75", "Choose another one in gosuslugi.remd.editions"),
         ("result", "186", "174", 'no template for another edition .* result = "none"'),
-        ("vaccination", "170", "220", 'REMD accepts no vaccination .* 220, .* vaccination = "none"'),
+        ("vaccination", "170", "220", "Choose another one in gosuslugi.remd.editions"),
     ],
 )
 async def test_expired_edition_suggests_only_what_exists(tmp_path, kind, number, valid, advice):

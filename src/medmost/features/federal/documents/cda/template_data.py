@@ -102,7 +102,7 @@ def document_data(
             "set": number.set,
             "version": number.version,
             "number": number.number,
-            "at": record.get(edition.at),
+            "at": record.get(edition.at) or record.get("taken_at"),  # the time of issue is optional
             "created": created.isoformat(timespec="minutes"),
             **(dict.fromkeys(explanations) if facts is None else explanations),
         },
@@ -126,6 +126,7 @@ def _explanations(record: Fields, facts: Mapping[str, Any]) -> dict[str, Any]:
     ]
     return {
         "performers": "; ".join(performers) or None,
+        "collected_at": facts.get("collected_at"),
         "title": record.get("title"),
         "has_file": bool(record.get("document_url")) or None,
         "specimens": specimens or None,

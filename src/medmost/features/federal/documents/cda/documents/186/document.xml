@@ -3,7 +3,7 @@
 {% import "assumed.xml" as assumed with context %}
 {% import "narrative.xml" as narrative with context %}
 {% macro event_time() %}<effectiveTime value="{{ document.at | time }}"/>{% endmacro %}
-{% macro taken() %}<effectiveTime value="{{ record.taken_at | time }}"/>{% endmacro %}
+{% macro taken() %}<effectiveTime value="{{ (document.collected_at or record.taken_at) | time }}"/>{% endmacro %}
 {% macro specimen_id(number) %}<id root="{{ organization.system }}.66" extension="{{ document.set }}-{{ number }}"/>{% endmacro %}
 {# Each row refers to its own specimen. One without a name stands for the rows whose specimen is unknown. #}
 {% set specimens = document.specimens | list if document.specimens else [{"name": record.specimen}] %}
@@ -118,7 +118,13 @@
     <text>
       {% if document.title %}<paragraph>{{ document.title }}</paragraph>{% endif %}
       {% for test in record.observations %}<paragraph>{{ narrative.result(test) }}</paragraph>{% endfor %}
-      {% if record.conclusion %}{% for line in record.conclusion | lines %}<paragraph>{{ line }}</paragraph>{% endfor %}{% endif %}
+      {% set collected = document.collected_at | day if document.collected_at else none %}
+      {# The conclusion can call the day of collection the date of the study. #}
+      {% for line in (record.conclusion | lines if record.conclusion else ()) if line != "Дата исследования: " ~ collected %}<paragraph>{{ line }}</paragraph>{% endfor %}
+      {% if collected %}
+      <paragraph>Дата взятия биоматериала: {{ collected }}</paragraph>
+      {% if record.taken_at %}<paragraph>Дата исследования: {{ record.taken_at | day }}</paragraph>{% endif %}
+      {% endif %}
       {% include "references.xml" %}
     </text>
     <entry><organizer classCode="CLUSTER" moodCode="EVN">

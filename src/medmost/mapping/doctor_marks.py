@@ -3,7 +3,7 @@
 from typing import Any
 
 from medmost.domain.record import Doc, Fields
-from medmost.mapping.document_facts import document_facts
+from medmost.domain.results.document_facts import document_facts
 
 
 def has_several_posts(doc: Doc) -> bool:

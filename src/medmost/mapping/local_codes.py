@@ -1,18 +1,11 @@
 """A clinic's own codes: the clinics that they apply to, and their location in a FHIR result."""
 
-import re
 from typing import Any, Final
 
 from medmost.domain.record import Doc
 
 ALL_CLINICS: Final = "all"
 """The scope of a code that has the same meaning in every clinic. Any other scope is a clinic's OID."""
-_BRANCH: Final = re.compile(r"\.0\.\d+$")
-
-
-def parent_oid(oid: str | None) -> str | None:
-    """Return the OID of the organization that a subdivision belongs to."""
-    return _BRANCH.sub("", oid) if oid else None
 
 
 def covers(scope: str, clinic: str) -> bool:

@@ -9,6 +9,7 @@ from tempfile import TemporaryDirectory
 from types import MappingProxyType
 from typing import Any
 
+from medmost.domain.organizations.branches import parent_oid
 from medmost.domain.record import Side
 from medmost.features.federal.documents.cda.coder import ClinicCodes
 from medmost.features.federal.documents.cda.editions import Edition, edition_of, load_editions
@@ -22,7 +23,6 @@ from medmost.features.federal.documents.cda.template_data import (
 from medmost.features.federal.documents.dictionaries.model import Dictionary
 from medmost.features.federal.documents.dictionaries.readers import read_dictionaries
 from medmost.mapping import load_mappings
-from medmost.mapping.local_codes import parent_oid
 from medmost_stand.official import write_dictionaries
 
 NSI = "1.2.643.5.1.13.13."

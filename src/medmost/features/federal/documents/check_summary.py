@@ -5,6 +5,7 @@ from collections.abc import Sequence
 
 import orjson
 
+from medmost.domain.organizations.branches import parent_oid
 from medmost.features.federal.documents.cda.coder import UncodedValue
 from medmost.features.federal.documents.dictionaries.own_codes import OwnCodes
 from medmost.features.federal.documents.drafts import Draft
@@ -15,7 +16,6 @@ from medmost.features.federal.documents.schemas import (
     RuleViolation,
     TextCount,
 )
-from medmost.mapping.local_codes import parent_oid
 from medmost.translation import Message
 
 

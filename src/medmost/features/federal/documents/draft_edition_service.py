@@ -23,6 +23,7 @@ from medmost.features.federal.documents.cda.template_data import (
     document_titles,
 )
 from medmost.features.federal.documents.cda.template_files import PLACE, TEMPLATE
+from medmost.features.federal.documents.drafts import Draft
 from medmost.features.federal.documents.rules.install import draft_edition, editable_path
 from medmost.features.federal.documents.rules.validator import Validator
 from medmost.features.federal.documents.schemas import CheckDraftEdition, DraftCheck, PlacedViolation
@@ -49,7 +50,7 @@ async def check_draft_edition(app: App, request: CheckDraftEdition) -> DraftChec
     located = replace(edition, files=edition.files.with_places())
     drafts = app.drafts.limited_to(located)
     ids = await app.database.read(partial(pairs.latest_ids, kind=edition.kind, limit=MAX_RECORDS))
-    own = []
+    own: list[Draft] = []
     for batch in batched(ids, BATCH_SIZE, strict=False):
         own += (await app.database.read(partial(drafts.previews, ids=batch))).values()
     files = [draft.body for draft in own if draft.body]
@@ -85,8 +86,9 @@ async def check_draft_edition(app: App, request: CheckDraftEdition) -> DraftChec
 def _examples(tx: Transaction, app: App, edition: Edition) -> list[RenderedDocument]:
     mappings = load_mappings()
     record, policy, organization = (
-        mappings[kind].read(Side.EMIAS, mappings[kind].rule.sample.wire_value(Side.EMIAS)).fields
+        mappings[kind].read(Side.EMIAS, sample.wire_value(Side.EMIAS)).fields
         for kind in (edition.kind, "policy", "organization")
+        if (sample := mappings[kind].rule.sample)
     )
     data = partial(
         document_data,

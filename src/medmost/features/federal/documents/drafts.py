@@ -14,8 +14,10 @@ import msgspec
 from medmost import __version__
 from medmost.domain.errors import Fatal, Refused
 from medmost.domain.kinds import Kind
+from medmost.domain.organizations.branches import parent_oid
 from medmost.domain.reasons import CANNOT_CANCEL_CODE, FORMER_DOCTOR_CODE, RESTRICTING, reasons_of
 from medmost.domain.record import Doc, Fields, Side
+from medmost.domain.results.document_facts import document_facts, sole_employer
 from medmost.domain.states import Presence
 from medmost.domain.summaries import CANCELLED, STATUS
 from medmost.domain.values.moscow_time import MOSCOW
@@ -55,8 +57,7 @@ from medmost.features.federal.documents.rules.validator import Validator
 from medmost.files.cda_patient import clinic_in
 from medmost.mapping import load_mappings
 from medmost.mapping.doctor_marks import doctor_has_left, has_several_posts, preferred_signer
-from medmost.mapping.document_facts import document_facts, sole_employer
-from medmost.mapping.local_codes import parent_oid, report_codes, row_codes
+from medmost.mapping.local_codes import report_codes, row_codes
 from medmost.store.channels import documents
 from medmost.store.records import pairs
 from medmost.store.records.pairs import PairRow

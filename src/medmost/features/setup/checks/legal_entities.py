@@ -7,10 +7,10 @@ from asn1crypto import x509
 
 from medmost.app import App
 from medmost.domain.errors import MedmostError
+from medmost.domain.organizations.branches import parent_oid
 from medmost.features.federal.documents.drafts import load_organization
 from medmost.features.setup.checks.findings import general_finding
 from medmost.features.setup.checks.schemas import CheckFinding
-from medmost.mapping.local_codes import parent_oid
 from medmost.store.records.indexes import clinics
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context

@@ -8,9 +8,9 @@ from collections.abc import Iterable
 from typing import TYPE_CHECKING, Final
 
 from medmost.domain.record import BOTH
+from medmost.domain.results.document_facts import sole_employer
 from medmost.domain.rollout.double_entry import organization
 from medmost.domain.states import PairState
-from medmost.mapping.document_facts import sole_employer
 from medmost.mapping.later_fields import DOCUMENT_FIELDS
 from medmost.store import settings
 from medmost.store.records.indexes import clinics as record_clinics

@@ -5,9 +5,9 @@ from typing import Final
 from medmost.domain.pair import Pair
 from medmost.domain.record import Fields, Observation, Side
 from medmost.domain.results.corrections import keeps_wording
+from medmost.domain.results.document_facts import document_facts
 from medmost.domain.states import DocumentState, Presence
 from medmost.mapping.doctor_marks import doctor_has_left, preferred_signer
-from medmost.mapping.document_facts import document_facts
 from medmost.store.channels import documents
 from medmost.store.channels.documents import StoredDocument
 from medmost.store.records.pairs import PairRow

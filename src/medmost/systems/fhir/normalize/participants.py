@@ -5,9 +5,9 @@ The results are stored in the `urn:medmost:` extensions that the mappings read. 
 
 import re
 
+from medmost.domain.organizations.branches import parent_oid
 from medmost.domain.record import Doc
-from medmost.mapping.document_facts import add_document_facts
-from medmost.mapping.local_codes import parent_oid
+from medmost.domain.results.document_facts import add_document_facts
 from medmost.systems.fhir.contacts import current_name, full_name, name_parts
 from medmost.systems.fhir.datatypes import copied, element, elements, has_ended, label, period_days, string
 from medmost.systems.fhir.graph import Graph

@@ -6,6 +6,7 @@ from collections.abc import Callable
 import msgspec
 
 from medmost.domain.record import Doc
+from medmost.domain.results.document_facts import add_document_facts
 from medmost.domain.results.findings import STATED
 from medmost.domain.results.marks import (
     INCOMPLETE,
@@ -15,7 +16,6 @@ from medmost.domain.results.marks import (
     headline,
     marked_name,
 )
-from medmost.mapping.document_facts import add_document_facts
 from medmost.systems.adapter.record import ADDED
 from medmost.systems.fhir.datatypes import (
     UnreadableError,

@@ -8,8 +8,8 @@ from datetime import date
 import pytest
 from lxml import etree
 
+from medmost.domain.organizations.branches import parent_oid
 from medmost.domain.record import Side
-from medmost.mapping.local_codes import parent_oid
 from medmost_stand.world.build import build_world
 from support.documents.samples import EDITIONS, MAPPINGS, example, make, samples
 from support.documents.schematron import FOLDER, MISSING, official_dictionaries, validation_errors

@@ -8,11 +8,11 @@ from typing import Any, Final
 import msgspec
 
 from medmost.domain.kinds import Kind
+from medmost.domain.organizations.branches import parent_oid
 from medmost.domain.record import Fields
 from medmost.domain.results.marks import PERFORMER, lines_of
 from medmost.features.federal.documents.cda.editions import Edition
 from medmost.features.federal.documents.cda.render import Titles
-from medmost.mapping.local_codes import parent_oid
 from medmost.translation import gettext as _
 
 DEFAULT_SYSTEM_NUMBER: Final = "1.1"
@@ -76,7 +76,7 @@ def document_data(
         systems: A mapping from an organization's OID to its system number.
         created: The time at which the document is generated. РЭМД checks it against the validity periods of
             the edition and of the certificates, so it must not be the date of an old record.
-        facts: See `mapping.document_facts`. None omits everything that release 0.12.0 did not state, so that
+        facts: See `domain.results.document_facts`. None omits everything that release 0.12.0 did not state, so that
             its files can be recognized.
     """
     oid = parent_oid(record.get("organization_oid"))

@@ -6,8 +6,8 @@ They are not fields, so they change no copy and ask for no new version. An ordin
 from typing import Any, Final
 
 from medmost.domain.record import Doc
-from medmost.mapping.clinical_parts import ADDED
 
+_ADDED: Final = "medmost"
 _MEMBER: Final = "document"
 
 
@@ -21,14 +21,14 @@ def document_facts(doc: Doc | None) -> dict[str, Any]:
     - `employers`: the OIDs of the signer's employers, unless the signer works at the record's clinic.
     - `performers`: the OID and the name of each organization, if one of them is not the employer.
     """
-    added = (doc or {}).get(ADDED)
+    added = (doc or {}).get(_ADDED)
     return added.get(_MEMBER, {}) if isinstance(added, dict) else {}
 
 
 def add_document_facts(doc: Doc, **facts: Any) -> None:
     """Store the facts that are not empty."""
     if stated := {name: value for name, value in facts.items() if value}:
-        doc.setdefault(ADDED, {}).setdefault(_MEMBER, {}).update(stated)
+        doc.setdefault(_ADDED, {}).setdefault(_MEMBER, {}).update(stated)
 
 
 def sole_employer(doc: Doc | None) -> str:

@@ -76,8 +76,8 @@ def document_data(
         systems: A mapping from an organization's OID to its system number.
         created: The time at which the document is generated. РЭМД checks it against the validity periods of
             the edition and of the certificates, so it must not be the date of an old record.
-        facts: See `domain.results.document_facts`. None omits everything that release 0.12.0 did not state, so that
-            its files can be recognized.
+        facts: See `document_facts`. None omits everything that release 0.12.0 did not state, so that its
+            files can be recognized.
     """
     oid = parent_oid(record.get("organization_oid"))
     clinic = dict(organization or {})

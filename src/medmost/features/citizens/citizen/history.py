@@ -223,11 +223,9 @@ def describe(
             state = "checked"
         is_outdated = state != "both" and _is_copy_outdated(work, row, catalog)
         is_outdated |= bool(finding and finding.exposed)
-        if (
-            state == "both"
-            and is_reported_move(row.pair.gosuslugi)
-            and is_shown_as_canceled(definition, row.pair)
-        ):
+        is_moved = is_reported_move(row.pair.gosuslugi) and is_shown_as_canceled(definition, row.pair)
+        # An erasure deletes a moved booking, and leaves only its visit.
+        if (state == "both" and is_moved) or (state == "not_booked" and row.pair.booking.move):
             state = "moved"
         warning = _warning(definition, row, is_outdated=is_outdated)
         edition = documents.registered_edition(tx, row.pair.id) if state == "registered" else None
@@ -350,7 +348,10 @@ def _delivery_status(
         return "not_booked" if channel == "fer" else "clinic_only", sent_at
     if row.state in _BY_PAIR_STATE or reasons & NO_FIRST_COPY:
         unsent = "recalled" if Reason.RECALLED in reasons else "not_connected"
-        return _BY_PAIR_STATE.get(row.state, unsent), sent_at
+        state = _BY_PAIR_STATE.get(row.state, unsent)
+        # medmost's own check has stopped the document, so REMD has not seen it.
+        is_stopped = state == "refused" and pair.rejection and pair.rejection.code.startswith("MM-DOC-")
+        return "invalid" if is_stopped else state, sent_at
     if row.state == PairState.IN_SYNC:
         if pair.emias.presence != Presence.HERE:
             return "portal_only", sent_at

@@ -4,11 +4,14 @@ import pytest
 
 from medmost.domain.errors import Transient
 from medmost.domain.record import Side
+from medmost.features.daily_work.tasks import grouping
 from medmost.translation import verbatim
 from support.documents import clinic as remd
+from support.documents.fhir_laboratory import laboratory, signed_report
 from support.fakes.fer_hub import BORIS
 from support.fakes.remd import Register
 from support.memory.app import ManualClock
+from support.memory.fhir_clinic import ref
 
 pytestmark = pytest.mark.slow
 
@@ -68,3 +71,85 @@ async def test_document_waits_for_the_clinic_but_its_canceling_version_does_not(
     monkeypatch.setattr(env.emias, "read", fail)
     await sign_without_a_poll(env, register, tmp_path)
     assert len(register.registered) == 2
+
+
+async def test_record_that_cannot_be_read_for_an_hour_opens_a_task(site, tmp_path, monkeypatch):
+    env, register = site
+
+    async def refuse(*_):
+        raise Transient("MM-SYS-DENIED", verbatim("403"))
+
+    async def causes_after(seconds):
+        env.context.clock.at += seconds
+        await sign_without_a_poll(env, register, tmp_path)
+        tasks = await env.database.read(lambda tx: grouping.current(tx, None, env.context.clock.now()))
+        return [group.problem.cause for task in tasks for group in task.groups]
+
+    with monkeypatch.context() as patch:
+        patch.setattr(env.emias, "read", refuse)
+        assert [await causes_after(seconds) for seconds in (0, 1800, 1900)] == [[], [], ["last_read"]]
+    assert await causes_after(31) == []
+    assert len(register.registered) == 1
+
+
+def synchronized(clinic, register, folder):
+    async def prepare(env):
+        remd.send_documents(env, folder, remd=register.at(folder))
+        register.connect(env)
+        await remd.load_dictionaries(env)
+
+    return clinic.synchronized(folder, prepare, channels=remd.CHANNELS)
+
+
+async def sign_and_deliver(env, document, folder):
+    contents = document.contents
+    await remd.sign(env, document, await remd.signature(folder, contents.file, contents.doctor))
+    for _ in range(3):
+        await env.engine.deliverers[Side.GOSUSLUGI]._run_once()
+
+
+NOPAT = {"security": [{"system": "http://terminology.hl7.org/CodeSystem/v3-ActCode", "code": "NOPAT"}]}
+
+
+@pytest.mark.parametrize(
+    ("type_", "change", "registered"),
+    [
+        ("Encounter", {"status": "finished"}, 1),
+        ("Encounter", {"meta": NOPAT}, 0),
+        ("Patient", {"meta": NOPAT}, 0),
+        ("ServiceRequest", {"meta": NOPAT}, 0),
+        ("ServiceRequest", None, 1),  # after the deletion, every read of the report has a new version
+    ],
+)
+async def test_fhir_report_is_read_with_its_encounter_order_and_card(tmp_path, type_, change, registered):
+    register = Register()
+    clinic = laboratory()
+    clinic.put({"resourceType": "Encounter", "id": "e", "status": "in-progress"})
+    clinic.put({"resourceType": "ServiceRequest", "id": "s", "status": "completed"})
+    clinic.put(
+        signed_report("Observation/o", encounter=ref("Encounter/e"), basedOn=[ref("ServiceRequest/s")])
+    )
+    async with synchronized(clinic, register, tmp_path) as env:
+        (document,) = await remd.waiting(env)
+        (resource,) = clinic.server.records[type_].values()
+        if change is None:
+            clinic.server.remove(type_, resource["id"])
+        else:
+            clinic.put(resource | change)
+        await sign_and_deliver(env, document, tmp_path)
+        assert len(register.received) == registered
+
+
+@pytest.mark.parametrize("has_left", [False, True])
+async def test_doctor_who_has_left_is_not_asked_to_cancel_a_deleted_report(tmp_path, has_left):
+    register = Register()
+    clinic = laboratory()
+    async with synchronized(clinic, register, tmp_path) as env:
+        await remd.sign_all(env, tmp_path)
+        await register.work()
+        clinic.put(clinic.server.records["Practitioner"]["doctor"] | {"active": not has_left})
+        clinic.put(report := signed_report("Observation/o"))
+        await remd.deliver(env)
+        clinic.server.remove("DiagnosticReport", report["id"])
+        await remd.deliver(env)
+        assert len(await remd.waiting(env)) == (0 if has_left else 1)

@@ -73,9 +73,12 @@ def test_consent_matches_every_combination_of_channels(lang: Lang) -> None:
         for kind, label in RECORDS[lang].items():
             (line,) = (line for line in records if label in line)
             is_stored_only = bool(re.search("не передаются|not sent", line))
-            assert is_stored_only == (channels[kind] == "none") == (kind not in read.scope.sent), channels
+            assert is_stored_only == (channels[kind] == "none"), channels
+            is_postponed = is_stored_only and kind == "vaccination" and "remd" in enabled
+            assert bool(re.search("пока не передаются|not sent yet", line)) == is_postponed, channels
+            assert (kind in read.scope.sent) == (is_postponed or not is_stored_only), channels
             assert bool(re.search("ФЭР|FER", line)) == (channels[kind] == "fer"), channels
-            assert (label in to_remd) == (channels[kind] == "remd"), channels
+            assert (label in to_remd) == (is_postponed or channels[kind] == "remd"), channels
         assert [("РЭМД" in line) for line in retained if documents in line] == [True] * ("remd" in enabled)
         assert all(any(text in line for line in retained) for text in (journal, decisions))
         assert len(retained) == 4 + len(enabled & {"remd", "fer"}), channels

@@ -1,12 +1,15 @@
 """Sample documents, rendered with the simulator's dictionaries or with the official ones."""
 
 import re
+from collections.abc import Mapping
 from datetime import datetime
 from functools import cache
 from pathlib import Path
 from tempfile import TemporaryDirectory
+from types import MappingProxyType
 from typing import Any
 
+from medmost.domain.organizations.branches import parent_oid
 from medmost.domain.record import Side
 from medmost.features.federal.documents.cda.coder import ClinicCodes
 from medmost.features.federal.documents.cda.editions import Edition, edition_of, load_editions
@@ -16,7 +19,6 @@ from medmost.features.federal.documents.cda.template_data import (
     PolicyHolder,
     document_data,
     document_titles,
-    parent_oid,
 )
 from medmost.features.federal.documents.dictionaries.model import Dictionary
 from medmost.features.federal.documents.dictionaries.readers import read_dictionaries
@@ -60,6 +62,7 @@ def make(
     editions: dict[str, Edition] = EDITIONS,
     among: tuple[str, ...] = ("186", "174", "170"),
     clinic_codes: ClinicCodes | None = None,
+    facts: Mapping[str, Any] | None = MappingProxyType({}),
 ) -> tuple[Edition, RenderedDocument]:
     edition = edition_of([editions[name] for name in among], kind, record)
     assert edition is not None
@@ -72,6 +75,7 @@ def make(
         number=number,
         systems={},
         created=CREATED,
+        facts=facts,
     )
     lookup = samples() if dictionaries is None else dictionaries
     return edition, render(edition, data, lookup, document_titles(KINDS, kind), clinic_codes)

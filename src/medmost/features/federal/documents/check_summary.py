@@ -5,8 +5,8 @@ from collections.abc import Sequence
 
 import orjson
 
+from medmost.domain.organizations.branches import parent_oid
 from medmost.features.federal.documents.cda.coder import UncodedValue
-from medmost.features.federal.documents.cda.template_data import parent_oid
 from medmost.features.federal.documents.dictionaries.own_codes import OwnCodes
 from medmost.features.federal.documents.drafts import Draft
 from medmost.features.federal.documents.schemas import (

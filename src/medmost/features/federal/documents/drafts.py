@@ -3,6 +3,7 @@
 import hashlib
 import re
 from collections.abc import Iterable, Mapping, Sequence
+from copy import copy
 from datetime import date, datetime
 from enum import Enum, auto
 from pathlib import Path
@@ -13,13 +14,21 @@ import msgspec
 from medmost import __version__
 from medmost.domain.errors import Fatal, Refused
 from medmost.domain.kinds import Kind
+from medmost.domain.organizations.branches import parent_oid
 from medmost.domain.reasons import CANNOT_CANCEL_CODE, FORMER_DOCTOR_CODE, RESTRICTING, reasons_of
 from medmost.domain.record import Doc, Fields, Side
+from medmost.domain.results.document_facts import document_facts, sole_employer
 from medmost.domain.states import Presence
 from medmost.domain.summaries import CANCELLED, STATUS
 from medmost.domain.values.moscow_time import MOSCOW
 from medmost.features.federal.documents.cda.coder import ClinicCodes, UncodedValue
-from medmost.features.federal.documents.cda.editions import Edition, builtin_editions, edition_of
+from medmost.features.federal.documents.cda.editions import (
+    BUILTIN_EDITIONS_DIR,
+    DRAFT_EDITION,
+    Edition,
+    builtin_editions,
+    edition_of,
+)
 from medmost.features.federal.documents.cda.parse import creation_time
 from medmost.features.federal.documents.cda.render import (
     DataProblem,
@@ -34,7 +43,6 @@ from medmost.features.federal.documents.cda.template_data import (
     PolicyHolder,
     document_data,
     document_titles,
-    parent_oid,
 )
 from medmost.features.federal.documents.cda.times import parse_timestamp
 from medmost.features.federal.documents.dictionaries.loader import DictionaryCache
@@ -46,8 +54,9 @@ from medmost.features.federal.documents.edition_choice import (
     EditionCatalog,
 )
 from medmost.features.federal.documents.rules.validator import Validator
+from medmost.files.cda_patient import clinic_in
 from medmost.mapping import load_mappings
-from medmost.mapping.doctor_marks import doctor_has_left, has_several_posts
+from medmost.mapping.doctor_marks import doctor_has_left, has_several_posts, preferred_signer
 from medmost.mapping.local_codes import report_codes, row_codes
 from medmost.store.channels import documents
 from medmost.store.records import pairs
@@ -55,24 +64,27 @@ from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.document_cards import current_card
-from medmost.sync.pairs.registered_documents import header_of
+from medmost.sync.pairs.registered_documents import header_of, published_clinic
 from medmost.systems.fhir.normalize.patient import type_by_number
 from medmost.translation import Message, join
 from medmost.translation import gettext as _
 
 EDITIONS: Final[Mapping[str, Sequence[str]]] = {
     "result": ("186", "174", "110", "75"),
-    "vaccination": ("170",),
+    "vaccination": ("170", DRAFT_EDITION),
 }
-"""The built-in editions for each data type, newest first. The settings can specify others."""
+"""The built-in editions for each data type, the preferred one first. The settings can specify others."""
 _PREVIOUS_EDITIONS: Final = ("75", "110")
 """Older editions, which are used only if the newer ones are hidden from citizens or cannot be registered."""
-_VACCINATION_EDITION: Final = "170"
 _CHOOSE_ANOTHER_EDITION: Final = _("Choose another one in gosuslugi.remd.editions")
 _HAS_LEFT: Final = _(
     "the doctor has left the clinic and cannot sign; to send the document, name another doctor in the record"
 )
 _FORMER_DOCTOR: Final = DataProblem("", *_HAS_LEFT)
+_WORKS_ELSEWHERE: Final = _(
+    "the doctor works at several clinics, and the record names none of them; name the clinic in the record, "
+    "or refer to the PractitionerRole instead of the Practitioner"
+)
 
 SIGNER_ROLES_OID: Final = "1.2.643.5.1.13.13.99.2.368"
 """The OID of the dictionary of signer roles."""
@@ -84,10 +96,11 @@ _FULL_NAME: Final = re.compile(
 
 
 class Wording(Enum):
-    """The templates that render a draft. Those of 0.10.0 stay, because signed files cannot be rewritten."""
+    """The templates that render a draft. Earlier ones stay, because signed files cannot be rewritten."""
 
     CURRENT = auto()
-    RELEASED = auto()
+    UNEXPLAINED = auto()  # until 0.12.0, without the title, the linked file and the rows' specimens
+    RELEASED = auto()  # 0.10.0
     RELEASED_BUILTIN = auto()
 
 
@@ -102,7 +115,7 @@ class Draft(msgspec.Struct, frozen=True):
     problems: tuple[DataProblem, ...]
     ready: bool  # the record is final, so its document can be signed
     cancels: bool  # this version cancels a registered document
-    clinic: str = ""  # the OID of the record's clinic or branch
+    clinic: str = ""  # the OID of the clinic or branch whose own codes apply
     header: Fields | None = None  # see `DocumentContents.header`
     uncoded: tuple[UncodedValue, ...] = ()
     used: TemplateInput = TemplateInput()
@@ -141,10 +154,14 @@ class DraftBuilder:
         self.own_codes = own_codes or OwnCodes()
         self._context = context
         self._systems = systems or {}
-        self._configured = dict(chosen or {})
+        self._configured: dict[str, Sequence[str]] = dict(chosen or {})
         # Custom templates were written for the newest editions, and switching would silently bypass them.
-        customized = not all(edition.is_builtin for edition in editions.values())
-        self._numbers_by_kind = {
+        customized = any(
+            not (path.is_relative_to(BUILTIN_EDITIONS_DIR) or path.parent.name == DRAFT_EDITION)
+            for edition in editions.values()
+            for path in edition.files.paths.values()
+        )
+        self._numbers_by_kind: Mapping[str, Sequence[str]] = {
             kind: tuple(number for number in numbers if not (customized and number in _PREVIOUS_EDITIONS))
             for kind, numbers in EDITIONS.items()
         } | self._configured
@@ -181,12 +198,7 @@ class DraftBuilder:
         )
         if has_alternative:
             return _CHOOSE_ANOTHER_EDITION
-        if number == _VACCINATION_EDITION:
-            cause = _(
-                "REMD accepts no vaccination until a template is added for edition 220, which citizens see"
-            )
-        else:
-            cause = _("medmost has no template for another edition that REMD accepts")
+        cause = _("medmost has no template for another edition that REMD accepts")
         return _(
             t'{cause}. To send the other data types meanwhile, set {rejected.kind} = "none" under '
             t"gosuslugi.channels"
@@ -201,6 +213,14 @@ class DraftBuilder:
         today = self._time(None).date()
         chosen = (self._edition(tx, kind, dict(edition.when), today) for edition in self._candidates(kind))
         return list({edition.number: edition for edition in chosen if edition is not None}.values())
+
+    def limited_to(self, edition: Edition) -> DraftBuilder:
+        """Return a builder that previews all records of an edition's data type in that edition."""
+        builder = copy(self)
+        builder.editions = {edition.number: edition}
+        builder._configured = {edition.kind: (edition.number,)}
+        builder._numbers_by_kind = builder._configured
+        return builder
 
     def editions_of(self, kind: str) -> Sequence[str]:
         """Return the edition numbers configured for a data type."""
@@ -251,7 +271,11 @@ class DraftBuilder:
         for edition in candidates:
             if edition.number == previous and catalog.rejection_reason(edition.number, day) is None:
                 return edition
-        return catalog.best(candidates, day)
+        # A draft needs the ministry's package, so it is chosen only if REMD accepts nothing else.
+        verified = [
+            e for e in candidates if e.is_verified and catalog.rejection_reason(e.number, day) is None
+        ]
+        return catalog.best(verified or candidates, day)
 
     def _is_usable(self, tx: Transaction, edition: Edition) -> bool:
         """Return whether all dictionaries of an edition are loaded."""
@@ -293,6 +317,15 @@ class DraftBuilder:
         kind = row.pair.kind
         doc, source = self._source_of(tx, row)
         record = with_doctor_names(_empty_record(kind) | source | (sent_fields or {}))
+        signed = stored if signed_edition else None
+        signer = preferred_signer(doc)
+        # A file that another performer has signed is not signed again only because a doctor is preferred.
+        if signed is None or _digits(signed.doctor) == _digits(signer.get("doctor_snils")):
+            record |= signer
+        clinic = str(record.get("organization_oid") or sole_employer(doc))
+        kept = published_clinic(tx, self._context, row.pair) if version > 1 else ""
+        kept = clinic_in(signed.file) if signed else kept
+        employer = record["organization_oid"] = _clinic_of_document(doc, record, kept)
         created = self._time(created_at)
         registered = documents.registered_edition(tx, row.pair.id) if version > 1 else None
         edition = self.editions.get(signed_edition or "")
@@ -319,9 +352,9 @@ class DraftBuilder:
             number=number,
             systems=self._systems,
             created=created,
+            facts=document_facts(doc) if wording is Wording.CURRENT else None,
         )
         dictionaries = self._dictionaries(tx, codes_used(edition))
-        clinic = str(record.get("organization_oid") or "")
         clinic_codes = ClinicCodes(self.own_codes.of_clinic(clinic), _foreign_codes(doc, record, source))
         inputs = self._digest_of_inputs(edition, data, dictionaries, clinic_codes, wording)
         if stored is not None and stored.source and stored.inputs == _digest_with_file(inputs, stored.file):
@@ -329,23 +362,24 @@ class DraftBuilder:
             rendered = RenderedDocument(stored.file, used=used)
         else:
             titles = document_titles(self._kinds(), kind)
-            as_released = wording is not Wording.CURRENT
+            as_released = wording in (Wording.RELEASED, Wording.RELEASED_BUILTIN)
             rendered = render(edition, data, dictionaries, titles, clinic_codes, as_released=as_released)
         has_unconfirmed_defaults = (
             rendered.uses_assumed_values and edition.has_builtin_defaults and not self._defaults_confirmed
         )
-        problems = (
-            (_FORMER_DOCTOR,)
-            if not has_signature and doctor_has_left(doc)
-            else _with_reason_for_post(rendered.problems, doc, record)
-            or self._date_errors(tx, edition, rendered.body)
-        )
+        if not has_signature and doctor_has_left(doc):
+            problems: tuple[DataProblem, ...] = (_FORMER_DOCTOR,)
+        elif employer is None and "employers" in document_facts(doc):
+            problems = (DataProblem("organization_oid", *_WORKS_ELSEWHERE),)
+        else:
+            problems = _with_reason_for_post(rendered.problems, doc, record)
+            problems = problems or self._date_errors(tx, edition, rendered.body)
         doctor = " ".join(str(record[name]) for name in _DOCTOR_NAME_FIELDS if record.get(name))
         return Draft(
             edition=edition.number,
             number=number,
             body=b"" if problems else rendered.body,
-            doctor=re.sub(r"\D", "", str(record.get("doctor_snils") or "")),
+            doctor=_digits(record.get("doctor_snils")),
             doctor_name=doctor,
             problems=problems,
             ready=edition.is_ready(record),
@@ -443,7 +477,7 @@ class DraftBuilder:
         """Return the ministry's rules that a draft's file violates. Call this outside a transaction."""
         if not draft.body:
             return []
-        return (await self.validator.validate(self.editions[draft.edition], draft.body)).violated_rules
+        return (await self.validator.validate(self.editions[draft.edition], draft.body)).obstacles
 
     async def packages(self) -> dict[str, str]:
         """Return the digest of each edition's package of rules, for the editions that have one."""
@@ -470,6 +504,18 @@ def _empty_record(kind: str) -> Fields:
     """Return the built-in fields without values. Templates read them even if a mapping has removed them."""
     builtin = load_mappings().get(kind)
     return dict.fromkeys(field.name for field in builtin.rule.fields) if builtin else {}
+
+
+def _digits(snils: object) -> str:
+    return re.sub(r"\D", "", str(snils or ""))
+
+
+def _clinic_of_document(doc: Doc, record: Fields, kept: str) -> str | None:
+    """Return the OID of the signer's employer. `kept` is the clinic that the ID of the set already has."""
+    own = record.get("organization_oid")
+    employers = document_facts(doc).get("employers", [own])
+    chosen = own if parent_oid(own) in map(parent_oid, employers) else sole_employer(doc) or None
+    return kept if kept and parent_oid(kept) != parent_oid(chosen) else chosen
 
 
 def with_doctor_names(record: Fields) -> Fields:

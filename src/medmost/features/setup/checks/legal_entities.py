@@ -7,7 +7,7 @@ from asn1crypto import x509
 
 from medmost.app import App
 from medmost.domain.errors import MedmostError
-from medmost.features.federal.documents.cda.template_data import parent_oid
+from medmost.domain.organizations.branches import parent_oid
 from medmost.features.federal.documents.drafts import load_organization
 from medmost.features.setup.checks.findings import general_finding
 from medmost.features.setup.checks.schemas import CheckFinding

@@ -6,6 +6,7 @@ from collections.abc import Callable
 import msgspec
 
 from medmost.domain.record import Doc
+from medmost.domain.results.document_facts import add_document_facts
 from medmost.domain.results.findings import STATED
 from medmost.domain.results.marks import (
     INCOMPLETE,
@@ -20,6 +21,7 @@ from medmost.systems.fhir.datatypes import (
     UnreadableError,
     copied,
     date_text,
+    day_of,
     descendants,
     element,
     elements,
@@ -49,11 +51,18 @@ from medmost.systems.fhir.normalize.notes import (
 )
 from medmost.systems.fhir.normalize.observations import (
     ResultRow,
+    Specimen,
     critical_remark,
     row_of,
 )
 from medmost.systems.fhir.normalize.owners import MAX_PANEL_DEPTH
-from medmost.systems.fhir.normalize.participants import clinic_of, describe_doctor, device_name, set_extension
+from medmost.systems.fhir.normalize.participants import (
+    clinic_of,
+    describe_participants,
+    device_name,
+    organization_name,
+    set_extension,
+)
 from medmost.systems.fhir.normalize.references import identify
 from medmost.systems.fhir.normalize.specimen_conditions import condition_digests, condition_lines
 from medmost.systems.fhir.normalize.vocabulary import absence_reason, answer
@@ -84,9 +93,12 @@ def diagnostic_report(
     set_category(doc, observations)
     _set_service(doc, graph.terms)
     _set_equipment(doc, observations, graph)
+    _attribute_specimens(doc, rows, collector.specimens, graph)
     performers = _set_performers(doc, graph)
     taken_at = effective(doc) or earliest_time(rows, specimens)
     context, details = add_context(rows, specimens, string(doc["code"], "text"), taken_at)
+    if not any(map(effective, observations)):
+        _set_collection_time(doc, [*specimens, *filter(None, (row.specimen for row in rows))], taken_at)
     doc["contained"] = [row.doc | {"code": row.doc["code"] | {"text": _marked_name(row)}} for row in rows]
     findings = [label(concept) or answer(concept) for concept in elements(doc, "conclusionCode")]
     doc.pop("conclusionCode", None)
@@ -114,7 +126,7 @@ def diagnostic_report(
         if hidden:
             shared = msgspec.to_builtins(shared_note_digests(rows, specimens))
             stated["shared_notes"] = [list(part) for part in shared]
-        doc[ADDED] = {STATED: stated | ({"details": details} if details else {})}
+        doc.setdefault(ADDED, {})[STATED] = stated | ({"details": details} if details else {})
     remarks = _remark_lines(rows)
     lines += [*attached_lines, *remarks.values(), *note_lines(source, rows, specimens)]
     if is_incomplete or not all(findings):
@@ -188,6 +200,7 @@ class _Collector:
         self._omits = omits
         self._rows: list[ResultRow] = []
         self.observations: list[Doc] = []
+        self.specimens: dict[ResultRow, tuple[Doc, Doc]] = {}  # a row's reference, and its container
 
     def rows(self) -> list[ResultRow]:
         report = self._record.doc
@@ -253,6 +266,7 @@ class _Collector:
         row.derived_from = tuple(map(self._id_of, elements(observation, "derivedFrom")))
         if specimen := element(observation, "specimen"):
             row.specimen = read_specimen(specimen, container, self._record, self._graph)
+            self.specimens[row] = specimen, container
         if not is_group or row.value or row.remarks or "interpretation" in row.doc:
             self._rows.append(row)
         else:  # a heading has no row, but the mapping must still see any unknown members
@@ -293,6 +307,13 @@ def _set_times(doc: Doc, taken: str) -> list[str]:
     return [STUDY_DATE + date_text(taken)] if is_partial(taken) else []
 
 
+def _set_collection_time(doc: Doc, specimens: list[Specimen], taken_at: str) -> None:
+    """State for the document when the specimens were collected, if that was on one day before the study."""
+    times = {earliest_time([], [specimen]) for specimen in specimens}
+    if len(set(map(day_of, times))) == 1 and not is_partial(first := min(times)):
+        add_document_facts(doc, collected_at=day_of(first) != day_of(taken_at) and first)
+
+
 def _set_service(doc: Doc, terms: Terminology) -> None:
     """Set the title, the service code and the study code. A foreign code is used only for its text."""
     concept = element(doc, "code")
@@ -315,17 +336,14 @@ def _set_performers(doc: Doc, graph: Graph) -> list[str]:
     clinic = copied(clinic_of(performers or interpreters, doc, graph))
     doctors = [*interpreters, *(copied(entry) for entry in performers if entry.get("type") != "Organization")]
     doctors.sort(key=lambda entry: entry.get("type") == "Organization")
+    organizations = [entry for entry in performers if entry.get("type") == "Organization"]
     if doctors:
-        describe_doctor(doctors[0], doc, graph, clinic)
+        describe_participants(doctors, organizations or [clinic or {}], doc, graph)
         doc["resultsInterpreter"] = doctors
     if clinic:
         doc["performer"] = [clinic, *(entry for entry in performers if entry != clinic)]
         return []
-    organizations = [entry for entry in performers if entry.get("type") == "Organization"]
-    names = (
-        string(entry, "display") or string(graph.resolve(entry, doc) or {}, "name") for entry in organizations
-    )
-    return [PERFORMER + name for name in names if name]
+    return [PERFORMER + name for entry in organizations if (name := organization_name(entry, doc, graph))]
 
 
 def _set_equipment(doc: Doc, observations: list[Doc], graph: Graph) -> None:
@@ -338,14 +356,41 @@ def _set_equipment(doc: Doc, observations: list[Doc], graph: Graph) -> None:
             if name in entry
         ]
 
-    def specimen_name(reference: Doc, container: Doc) -> str:
-        return string(reference, "display") or label(
-            graph.terms.named(element(graph.resolve(reference, container) or {}, "type"))
-        )
-
     devices = dict.fromkeys(device_name(*entry, graph) for entry in references("device"))
     set_extension(doc, "device", ", ".join(filter(None, devices)))
     if specimens := elements(doc, "specimen"):
-        specimens[0]["display"] = specimen_name(specimens[0], doc)
-    elif len(names := {specimen_name(*entry) for entry in references("specimen")}) == 1:
+        specimens[0]["display"] = _specimen_name(specimens[0], doc, graph)
+    elif len(names := {_specimen_name(*entry, graph) for entry in references("specimen")}) == 1:
         doc["specimen"] = [{"display": names.pop()}]
+
+
+def _specimen_name(reference: Doc, container: Doc, graph: Graph) -> str:
+    specimen = graph.resolve(reference, container) or {}
+    return string(reference, "display") or label(graph.terms.named(element(specimen, "type")))
+
+
+def _attribute_specimens(
+    doc: Doc, rows: list[ResultRow], references: dict[ResultRow, tuple[Doc, Doc]], graph: Graph
+) -> None:
+    """State each row's specimen for the document, unless the report's first one applies to all of them."""
+    entries = elements(doc, "specimen")
+    listed = [
+        (specimen, _specimen_name(entry, doc, graph))
+        for entry in entries
+        if (specimen := graph.resolve(entry, doc) or {}).get("status") != "entered-in-error"
+    ]
+    # A specimen that was found unfit has been replaced if the report lists another one.
+    usable = [entry for entry in listed if entry[0].get("status") != "unsatisfactory"] or listed
+    kinds = list(dict.fromkeys(name for _, name in usable if name))
+    names = []
+    for row in rows:
+        name = ""
+        if own := next((references[entry] for entry in (row, *row.ancestors) if entry in references), None):
+            target = graph.resolve(*own)
+            name = next((text for other, text in listed if target and other is target), "")
+            name = name or _specimen_name(*own, graph)
+        names.append(name or (kinds[0] if len(kinds) == 1 else ""))
+    first = string(entries[0], "display") if entries else ""
+    if any(name != first for name in (*names, *kinds)):
+        all_kinds = list(dict.fromkeys(filter(None, (*kinds, *names))))
+        add_document_facts(doc, specimens=names, listed_specimens=all_kinds)

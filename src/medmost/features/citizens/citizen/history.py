@@ -348,10 +348,10 @@ def _delivery_status(
         return "not_booked" if channel == "fer" else "clinic_only", sent_at
     if row.state in _BY_PAIR_STATE or reasons & NO_FIRST_COPY:
         unsent = "recalled" if Reason.RECALLED in reasons else "not_connected"
-        state = _BY_PAIR_STATE.get(row.state, unsent)
+        held = _BY_PAIR_STATE.get(row.state, unsent)
         # medmost's own check has stopped the document, so REMD has not seen it.
-        is_stopped = state == "refused" and pair.rejection and pair.rejection.code.startswith("MM-DOC-")
-        return "invalid" if is_stopped else state, sent_at
+        is_stopped = held == "refused" and pair.rejection and pair.rejection.code.startswith("MM-DOC-")
+        return "invalid" if is_stopped else held, sent_at
     if row.state == PairState.IN_SYNC:
         if pair.emias.presence != Presence.HERE:
             return "portal_only", sent_at

@@ -22,6 +22,8 @@ from medmost.systems.contract import ComposesRecords, System
 
 GATHER_SECONDS: Final = 0.01
 """How long a read waits for the other documents of a batch of signatures."""
+SHARED_SECONDS: Final = 20.0
+"""How long a batch is read together. Then each document reads alone, so a slow record holds no other."""
 RETRY_SECONDS: Final = 30.0
 
 type _Ref = tuple[str, str]
@@ -38,7 +40,7 @@ class LastReads:
         self._database = database
         self._emias = emias
         self._wanted: set[_Ref] = set()
-        self._batch: asyncio.Task[set[_Ref]] | None = None
+        self._batch: asyncio.Task[set[_Ref] | None] | None = None
 
     async def seconds_to_wait(self, pair: int) -> float | None:
         """Read and ingest a pair's record. Return None if its document may be registered now.
@@ -50,7 +52,8 @@ class LastReads:
         self._wanted |= before.keys()
         if self._batch is None:
             self._batch = asyncio.create_task(self._read_wanted())
-        returned = await asyncio.shield(self._batch)
+        if (returned := await asyncio.shield(self._batch)) is None:
+            returned = await self._read_and_ingest(before.keys())
         after, is_doubted = await self._database.read(load)
         if after != before:
             return 0.0
@@ -70,14 +73,22 @@ class LastReads:
         }
         return sources, row.pair.reads.suspicion is not None
 
-    async def _read_wanted(self) -> set[_Ref]:
-        """Read and ingest the wanted records, and return those that the system has returned."""
+    async def _read_wanted(self) -> set[_Ref] | None:
+        """Read and ingest the wanted records together. Return None if that takes too long."""
         await asyncio.sleep(GATHER_SECONDS)
         wanted, self._wanted, self._batch = self._wanted, set(), None
+        try:
+            return await self._read_and_ingest(wanted, SHARED_SECONDS)
+        except TimeoutError:
+            return None
+
+    async def _read_and_ingest(self, wanted: Collection[_Ref], seconds: float | None = None) -> set[_Ref]:
+        """Return the records that the system has returned. Raise TimeoutError after `seconds` of reads."""
         requested_at = self._context.clock.now()
         records: list[Observation] = []
-        for kind in sorted({kind for kind, _ in wanted}, key=lambda kind: kind != POLICY):
-            records += await self._read(kind, {ref for other, ref in wanted if other == kind})
+        async with asyncio.timeout(seconds):
+            for kind in sorted({kind for kind, _ in wanted}, key=lambda kind: kind != POLICY):
+                records += await self._read(kind, {ref for other, ref in wanted if other == kind})
         if records:
             await ingest_read(self._context, self._database, records, requested_at, LAST_READ)
         return {(record.kind, record.ref) for record in records}

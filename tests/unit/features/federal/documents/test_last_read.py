@@ -1,10 +1,13 @@
 """A record is read again between its document's signature and its registration."""
 
+import asyncio
+
 import pytest
 
 from medmost.domain.errors import Transient
 from medmost.domain.record import Side
 from medmost.features.daily_work.tasks import grouping
+from medmost.sync.inbound import last_reads
 from medmost.translation import verbatim
 from support.documents import clinic as remd
 from support.documents.fhir_laboratory import laboratory, signed_report
@@ -90,6 +93,24 @@ async def test_record_that_cannot_be_read_for_an_hour_opens_a_task(site, tmp_pat
         assert [await causes_after(seconds) for seconds in (0, 1800, 1900)] == [[], [], ["last_read"]]
     assert await causes_after(31) == []
     assert len(register.registered) == 1
+
+
+async def test_slow_read_holds_only_its_own_document(site, tmp_path, monkeypatch):
+    env, register = site
+    slow = env.emias.put("result", remd.record("result", document_id="2", title="Ферритин"))
+    await remd.deliver(env)
+    read = env.emias.read
+
+    async def read_slowly(kind, ref):
+        while ref == slow and not register.received:
+            await asyncio.sleep(0.2)
+        return await read(kind, ref)
+
+    monkeypatch.setattr(last_reads, "SHARED_SECONDS", 0.1)
+    monkeypatch.setattr(env.emias, "read", read_slowly)
+    async with asyncio.timeout(20):
+        await sign_without_a_poll(env, register, tmp_path)
+    assert len(register.registered) == 2
 
 
 def synchronized(clinic, register, folder):

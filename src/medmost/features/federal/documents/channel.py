@@ -182,7 +182,12 @@ class RemdChannel:
             if signed is not None:
                 checked = await asyncio.to_thread(check_file, signed, gost_only=self._gost_only)
                 import_file = partial(
-                    import_signed_file, context=self._context, drafts=self._drafts, row=row, checked=checked
+                    import_signed_file,
+                    context=self._context,
+                    drafts=self._drafts,
+                    row=row,
+                    checked=checked,
+                    record=write.doc,
                 )
                 try:
                     imported = await self._database.write(import_file)

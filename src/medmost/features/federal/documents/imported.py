@@ -1,16 +1,19 @@
 """Import documents that were created and signed in EMIAS."""
 
 import re
+from datetime import timedelta
 
 import msgspec
 
 from medmost.domain.errors import Refused
+from medmost.domain.record import Doc
+from medmost.domain.results.corrections import corrected_fields
 from medmost.domain.states import DocumentState
 from medmost.features.federal.documents.cda.parse import DocumentHeader, read_header
 from medmost.features.federal.documents.cda.times import parse_timestamp
 from medmost.features.federal.documents.drafts import DraftBuilder
-from medmost.features.federal.documents.signatures import Signature, validate_signature
-from medmost.features.federal.documents.signing_queue import PUBLISHED, UNSENT, document_uid
+from medmost.features.federal.documents.signatures import Signature, signing_time, validate_signature
+from medmost.features.federal.documents.signing_queue import PUBLISHED, UNSENT, document_uid, fields_to_send
 from medmost.store.channels import documents
 from medmost.store.channels.documents import DocumentContents, StoredDocument
 from medmost.store.records.consents import links
@@ -24,6 +27,8 @@ from medmost.translation import Message
 from medmost.translation import gettext as _
 
 DATE_LENGTH = len("20261201")
+SAVING_TIME = timedelta(seconds=30)
+"""How long after a signature EMIAS may save the record that the doctor has signed."""
 
 
 class WrongPatient(Exception):  # not a program error: the pair is quarantined
@@ -57,14 +62,20 @@ def check_file(signed: SignedFile, *, gost_only: bool) -> CheckedFile:
 
 
 def import_signed_file(
-    tx: Transaction, context: Context, drafts: DraftBuilder, row: PairRow, checked: CheckedFile
+    tx: Transaction,
+    context: Context,
+    drafts: DraftBuilder,
+    row: PairRow,
+    checked: CheckedFile,
+    *,
+    record: Doc,
 ) -> StoredDocument | Refused | None:
-    """Store a file that the doctor signed in EMIAS.
+    """Store a file that the doctor signed in EMIAS, with the `record` that it is to deliver.
 
     Returns:
         The stored document, or None if EMIAS has not signed the record's current contents yet, which means
-        that the file's version or date is out of date. If the file must not be registered, it is stored as
-        rejected so that an operator can inspect it, and the reason is returned.
+        that the file's version, date or signature is out of date. If the file must not be registered, it is
+        stored as rejected so that an operator can inspect it, and the reason is returned.
 
     Raises:
         WrongPatient: The file identifies a different patient.
@@ -80,7 +91,7 @@ def import_signed_file(
     uid = document_uid(context, row.pair.id, header.version, checked.file)
     existing = next((item for item in versions if item.uid == uid), None)
     # The registered file may contradict a card that has been corrected since (rule: document-follows-card).
-    if existing and existing.state in PUBLISHED:
+    if existing and (existing.state in PUBLISHED or _is_outdated(context, row, existing, checked, record)):
         return None
     error = _check_patient(tx, context, drafts, row, header) or _check_date(
         tx, drafts, edition.number, header
@@ -114,12 +125,31 @@ def import_signed_file(
             doctor_name=header.doctor_name,
             by_doctor=checked.by_doctor.der,
             by_organization=checked.by_organization.der if checked.by_organization else None,
+            record=record,
             rejection=error.reason if error else "",
         ),
     )
     index_clinics(tx, [row])
     stored = documents.add(tx, context.cipher, document)
     return error or stored
+
+
+def _is_outdated(
+    context: Context, row: PairRow, document: StoredDocument, checked: CheckedFile, record: Doc
+) -> bool:
+    """Return whether the findings have changed since a file was fetched and signed (rule: last-read).
+
+    A doctor who edits a record and signs it at once has a current file, although its read finds a change.
+    """
+    kind = context.declared_kind(document.kind)
+    before, after = (
+        fields_to_send(context, kind.name, doc) for doc in (document.contents.record or record, record)
+    )
+    if not (corrected_fields(kind, before, after) or corrected_fields(kind, after, before)):
+        return False
+    signed_at = signing_time(checked.by_doctor.der)
+    changed_at = row.pair.emias.stamp
+    return signed_at is None or changed_at is None or signed_at + SAVING_TIME < changed_at
 
 
 def _with_current_signatures(

@@ -32,7 +32,7 @@ from medmost.features.federal.documents.schemas import (
     Signed,
     StoppedOrganization,
 )
-from medmost.features.federal.documents.signatures import has_signing_time, invalid_signature
+from medmost.features.federal.documents.signatures import invalid_signature, signing_time
 from medmost.features.federal.documents.signing_queue import document_changed_error, sign
 from medmost.features.federal.documents.visibility import visibility_warnings
 from medmost.features.federal.documents.wrong_units import wrong_units
@@ -294,4 +294,4 @@ async def sign_document(app: App, request: SignDocument) -> Signed:
                 "The document is being generated again with today's date; sign the new file"
             )
         )
-    return Signed(request.id, lacks_signing_time=not has_signing_time(signed.contents.by_doctor or b""))
+    return Signed(request.id, lacks_signing_time=not signing_time(signed.contents.by_doctor or b""))

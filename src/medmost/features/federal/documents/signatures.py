@@ -139,10 +139,11 @@ def _check_digest(signer: Any, file: bytes, *, gost_only: bool) -> None:
         raise invalid_signature(_("it does not match this file; download the file again and sign it"))
 
 
-def has_signing_time(signature: bytes) -> bool:
-    """Return whether a validated signature (DER) has the signing-time attribute."""
+def signing_time(signature: bytes) -> datetime | None:
+    """Return the signing-time attribute of a validated signature (DER), or None if it has none."""
     (signer,) = cms.ContentInfo.load(signature)["content"]["signer_infos"]
-    return any(attribute["type"].native == "signing_time" for attribute in signer["signed_attrs"])
+    times = (item["values"] for item in signer["signed_attrs"] if item["type"].native == "signing_time")
+    return next((time.native for values in times for time in values), None)
 
 
 def invalid_signature(message: Message) -> Refused:

@@ -3,6 +3,7 @@
 import json
 from base64 import b64encode
 from collections.abc import Callable
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any
 
@@ -92,6 +93,45 @@ async def test_registered_file_is_served_until_emias_signs_one_for_a_corrected_c
             assert await env.states("result") == {"behind" if version == 1 else "level": 1}
             assert await register.file(list(register.registered)[-1])
         assert len(register.registered) == 2
+
+
+@pytest.mark.parametrize(
+    ("change", "minutes_after_signature", "is_registered"),
+    [
+        ({"conclusion": "Исправлено"}, 2, False),
+        ({"status": "CANCELLED"}, 2, False),
+        ({"conclusion": "Исправлено"}, 0, True),  # the doctor has saved the record and its signature together
+        ({"documentUrl": "https://emias.example.org/2.pdf"}, 2, True),
+    ],
+)
+async def test_file_that_was_signed_before_a_correction_waits_for_another(
+    tmp_path: Path, change: dict[str, str], minutes_after_signature: int, is_registered: bool
+) -> None:
+    register = Register()
+    emias = SignedFileSource()
+    clock = ManualClock()
+    async with clinic(tmp_path, clock=clock, remd=register.at(tmp_path), emias=emias) as env:
+        register.connect(env)
+        ref = env.emias.put("result", record("result"))
+        await deliver(env)
+        emias.files[ref] = await signed_document(env, tmp_path, ref, 1)
+        changed_at = datetime.now(UTC) + timedelta(minutes=minutes_after_signature)
+        env.emias.put("result", env.emias.doc("result", ref) | change, ref, changed_at)
+        for _ in range(2):
+            clock.at += 301
+            while await env.engine.deliverers[
+                Side.GOSUSLUGI
+            ]._run_once():  # only the last read finds the change
+                pass
+        await register.work()
+        assert len(register.received) == is_registered
+        if not is_registered and "conclusion" in change:
+            assert await env.states("result") == {"behind": 1}
+            emias.files[ref] = await signed_document(env, tmp_path, ref, 1)
+            clock.at += 301
+            await deliver(env)
+            await register.work()
+            assert list(register.registered.values()) == [emias.files[ref].file]
 
 
 async def test_rejected_signature_is_fetched_again(tmp_path: Path) -> None:

@@ -10,6 +10,7 @@ from medmost.domain.kinds import Kind
 from medmost.domain.pair import Pair
 from medmost.domain.pairing import undelivered_edits
 from medmost.domain.record import Doc, Edit, Observation, Reading, Side, Summary
+from medmost.domain.results.document_facts import document_facts
 from medmost.domain.results.findings import digest, only_adds_details
 from medmost.domain.results.marks import CONCLUSION, RESULT, ROWS, without_correction, written_correction
 from medmost.domain.states import Presence
@@ -99,6 +100,12 @@ def changed_fields(pair: Pair, record: MappedObservation) -> set[str]:
         for name, value in (record.reading.fields if record.reading else {}).items()
         if value != stored.get(name)
     }
+
+
+def only_attributes_specimens(pair: Pair, record: MappedObservation) -> bool:
+    """Return whether a read has the stored fields, but gives their rows other specimens."""
+    stored, read = (document_facts(doc).get("specimens") for doc in (pair.emias.doc, record.observation.doc))
+    return stored != read and not changed_fields(pair, record)
 
 
 def edits_by_clinic(

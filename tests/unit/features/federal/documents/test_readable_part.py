@@ -199,3 +199,18 @@ async def test_verification_corrects_an_unsigned_file_of_the_earlier_release(tmp
             await deliver(app)
             (document,) = await waiting(app)
     assert coded_specimens(document.contents.file) == ["Кровь венозная", "Моча"]
+
+
+async def test_last_read_corrects_a_file_that_was_unsigned_at_the_upgrade(tmp_path) -> None:
+    clinic = laboratory()
+    clinic.put(*two_values(["u", "urine"], "u", "urine"))
+    register = Register()
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(report, "add_document_facts", lambda *_, **__: None)
+        async with clinic.synchronized(tmp_path, documents_in(tmp_path), channels=CHANNELS) as app:
+            await restart(app, tmp_path, remd=register.at(tmp_path))
+            patch.undo()
+            await sign_all(app, tmp_path)
+            assert register.received == []
+            (document,) = await waiting(app)
+    assert coded_specimens(document.contents.file) == ["Кровь венозная", "Моча"]

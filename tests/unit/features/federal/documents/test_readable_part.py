@@ -110,6 +110,7 @@ def two_values(listed: list[str], *own: str | None, **members) -> list[dict]:
         (["u"], (None, "urine"), ["Кровь венозная", "Моча"]),
         (["u"], ("urine", "urine"), ["Моча", "Моча"]),
         (["u", "saliva"], ("u", "saliva"), ["Кровь венозная", None]),
+        (["saliva", "u"], ("u", "saliva"), ["Кровь венозная", None]),
         (["u", "urine"], (None, None), [None, None]),
         (["void", "u"], (None, None), ["Кровь венозная", "Кровь венозная"]),
     ],

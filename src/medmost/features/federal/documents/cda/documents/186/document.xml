@@ -72,10 +72,12 @@
   <component><section>
     {% call header.section("SPECIMENS") %}Исследованные материалы{% endcall %}
     <text>{{ specimens | map(attribute="name") | select | join("; ") }}</text>
-    {# A specimen cannot be listed here without a code. Only the first one must have it. #}
+    {# A specimen cannot be listed here without a code. If none has one, the first one's is reported as missing. #}
     {% for specimen in specimens %}
     {% set is_first = loop.first %}
-    {% set specimen_code %}{% block specimen scoped %}{% if is_first or (specimen.name and has_code_of("1.2.643.5.1.13.13.99.2.1019", specimen.name)) %}<code {{ code_of("1.2.643.5.1.13.13.99.2.1019", specimen.name) }}/>{% endif %}{% endblock %}{% endset %}
+    {% set specimen_code %}{% block specimen scoped %}
+{% set others %}{% for other in specimens[1:] if other.name and has_code_of("1.2.643.5.1.13.13.99.2.1019", other.name) %}+{% endfor %}{% endset %}
+{% if (is_first and not others) or (specimen.name and has_code_of("1.2.643.5.1.13.13.99.2.1019", specimen.name)) %}<code {{ code_of("1.2.643.5.1.13.13.99.2.1019", specimen.name) }}/>{% endif %}{% endblock %}{% endset %}
     {% if specimen_code %}
     <entry><organizer classCode="CLUSTER" moodCode="EVN">
       <statusCode code="completed"/>

@@ -89,14 +89,17 @@ def diagnostic_report(
     collector = _Collector(record, graph, omits)
     rows = collector.rows()
     observations = [entry for entry in collector.observations if entry.get("status") != "entered-in-error"]
-    specimens = [read_specimen(entry, doc, record, graph) for entry in elements(doc, "specimen")]
+    listed = elements(doc, "specimen")
+    specimens = [read_specimen(entry, doc, record, graph) for entry in listed]
     set_category(doc, observations)
     _set_service(doc, graph.terms)
     _set_equipment(doc, observations, graph)
     _attribute_specimens(doc, rows, collector.specimens, graph)
     performers = _set_performers(doc, graph)
     taken_at = effective(doc) or earliest_time(rows, specimens)
-    context, details = add_context(rows, specimens, string(doc["code"], "text"), taken_at)
+    statuses = ((graph.resolve(entry, doc) or {}).get("status") for entry in listed)
+    valid = [one for one, stated in zip(specimens, statuses, strict=True) if stated != "entered-in-error"]
+    context, details = add_context(rows, valid, string(doc["code"], "text"), taken_at)
     if not any(map(effective, observations)):
         _set_collection_time(doc, [*specimens, *filter(None, (row.specimen for row in rows))], taken_at)
     doc["contained"] = [row.doc | {"code": row.doc["code"] | {"text": _marked_name(row)}} for row in rows]

@@ -122,6 +122,7 @@ async def test_value_is_coded_only_under_its_own_specimen(tmp_path, listed, own,
         await deliver(app)
         (document,) = await waiting(app)
     assert coded_specimens(document.contents.file) == expected
+    assert "void" not in listed or "Моча" not in document.contents.file.decode()
     rows = [line for line in read_preview(document.contents.file).lines if line.startswith("Гемоглобин")]
     if len(set(own)) > 1:
         assert ["(Кровь венозная)" in line for line in rows] == [True, False]

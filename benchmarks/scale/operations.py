@@ -160,7 +160,7 @@ CALLS: Final = (
     *(Call(f"tasks.{name}", task=s.TASK, recipient=s.RECIPIENT) for name in ("letter", "write_letter")),
     Call("tasks.update", task=s.TASK, note="called"),
     Call("tasks.accept", pairs=[s.FOREIGN], reason="checked"),
-    Call("tasks.confirm", task=s.sentence_task),
+    Call("reviews.decide", versions=s.doubted_result, act="release"),
     Call("tasks.reopen", pair=s.FOREIGN),
     Call("user.add", name="viewer", role="viewer", password=PASSWORD),
     Call("user.passwd", name="security", password=PASSWORD),

@@ -8,10 +8,13 @@ from benchmarks.scale.installation import Installation
 from benchmarks.scale.multiply import LAST_COPY
 from benchmarks.scale.town import PILOT_KIND, UNSIGNED
 from medmost.domain.record import Side
-from medmost.features.daily_work.tasks.grouping import task_id
-from medmost.features.daily_work.tasks.store import Problem
+from medmost.domain.results.doubts import Review
+from medmost.features.records.reviews.schemas import ListReviews
+from medmost.features.records.reviews.service import list_reviews
 from medmost.store.controls import comparisons, drift, safety_stops
-from medmost.store.records.indexes import sentences
+from medmost.sync.commit import finish
+from medmost.sync.pairs.replan import replan
+from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost_demo.channel_activity import export
 from medmost_demo.demo import consents
 
@@ -101,15 +104,19 @@ async def safety_stop(city: Installation) -> Any:
     return city.sql("SELECT MAX(id) FROM brake")[0]
 
 
-async def sentence_task(city: Installation) -> Any:
-    (pair,) = city.sql("SELECT MIN(id) FROM pair WHERE kind = 'result'")
+async def doubted_result(city: Installation) -> Any:
+    """Have a reviewer withhold a result, and return the version with which it can be released."""
+    (pair,) = city.sql("SELECT MIN(id) FROM pair WHERE kind = 'result' AND state = 'level'")
 
-    def repeat(tx: Any) -> None:
-        sentences.replace_entries(tx, pair, [sentences.Entry("footer", 1, 1, None)])
-        sentences.add_repeated(tx, "footer", city.app.context.clock.now())
+    def withhold(tx: Any) -> None:
+        work = UnitOfWork(tx, city.app.context, "read")
+        (row,) = work.open_pairs([pair])
+        row.pair.result.review = Review(False, frozenset(), "reviewer", work.now)
+        replan(work, row)
+        finish(work)
 
-    await city.app.database.write(repeat)
-    return task_id(Problem("sentence", "result", "footer"))
+    await city.app.database.write(withhold)
+    return [record.version for record in (await list_reviews(city.app, ListReviews())).records[:1]]
 
 
 async def schema_change(city: Installation) -> Any:

@@ -155,7 +155,6 @@ ROUTES: Final = (
     route("POST /api/v1/tasks/{task:str}/letter", tasks.WriteLetter, "work",
           body=("recipient", "waiting_until", "urgent_until", "clinic")),
     route("GET /api/v1/tasks/{task:str}/letters/{recipient:str}", tasks.ShowLetter, "work"),
-    route("POST /api/v1/tasks/{task:str}/confirm", tasks.ConfirmSentence, "work"),
     route("GET /api/v1/findings", audit.ListFindings, "runs",
           query={"kind": OneKind, "what": ShortText, "clinic": RECORD_FILTERS["clinic"], "pair": RecordId}),
     route("POST /api/v1/findings/repair", audit.RepairFindings, "runs", body=("ids",)),

@@ -137,4 +137,4 @@ def apply_summary(
     if reading is not None:
         state.summary = summary
         state.problems = reading.problems
-        state.restricted = reading.restricted
+        state.set_strictness(reading.strictness)

@@ -17,12 +17,6 @@ UNREAD = "unread"
 """A connector lists the paths that it could not interpret in `medmost.unread`. Each one holds the record."""
 UNMAPPED = "unmapped"
 MAX_PROBLEMS = 20
-_RESOURCES = {
-    "ServiceRequest": "a readable order",
-    "Encounter": "a readable encounter",
-    "DiagnosticReport": "a report",
-}
-"""A FHIR connector lists a resource type instead of a path if a record waits for such a resource."""
 
 Keys = tuple[str, ...]
 
@@ -111,8 +105,8 @@ def _join(path: str, name: str) -> str:
 
 def _expected_at(path: str) -> str:
     """Describe the content that a connector needs at a path that it could not interpret."""
-    if path in _RESOURCES:
-        return _RESOURCES[path]
+    if path == "DiagnosticReport":  # a FHIR value waits for its report
+        return "a report"
     if path.endswith("status"):
         return "a supported status"
     if path.startswith("participant[") and path.endswith(".actor"):

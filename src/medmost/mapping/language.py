@@ -186,6 +186,7 @@ class KindRule(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=
     on_rejection: dict[str, dict[str, str | None]] = msgspec.field(default_factory=dict, name="on_refused")
     on_refused_move: str | None = None
     review: dict[Side, Review] = {}
+    in_person_services: tuple[NonEmptyString, ...] = ()  # those that the clinic has listed itself
     standard_sentences: tuple[NonEmptyString, ...] = ()  # they mention HIV, but withhold no result
     unknown: Literal["keep"] = "keep"  # unmapped fields are preserved; there is no other option
     time_zone: Literal["Europe/Moscow"] | None = None  # copied from the clinic's system file

@@ -161,14 +161,22 @@ def _one_way(rule: KindRule, source: Side) -> KindRule:
 
 
 def with_in_person_services(
-    mappings: dict[str, KindMapping], services: Sequence[str], standard_sentences: Sequence[str] = ()
+    mappings: dict[str, KindMapping],
+    services: Sequence[str],
+    standard_sentences: Sequence[str] = (),
+    listed: Sequence[str] = (),
 ) -> dict[str, KindMapping]:
-    """Return the mappings with the results of these services withheld, and these sentences ignored."""
+    """Return the mappings with the results of these services withheld, and these sentences ignored.
+
+    `listed` has those of the services that the clinic has listed itself, which count on any order.
+    """
     if "result" not in mappings:
         return mappings
     result = mappings["result"]
     sentences = tuple(sorted({*result.rule.standard_sentences, *standard_sentences}))
-    rule = msgspec.structs.replace(withholding_services(result.rule, services), standard_sentences=sentences)
+    own = tuple(sorted({*result.rule.in_person_services, *listed}))
+    rule = withholding_services(result.rule, [*services, *own])
+    rule = msgspec.structs.replace(rule, standard_sentences=sentences, in_person_services=own)
     return mappings | {"result": result.with_rule(rule)}
 
 

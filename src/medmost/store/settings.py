@@ -9,6 +9,8 @@ from medmost.store import key_ring
 from medmost.store.rows import put
 from medmost.store.transaction import Deferred, Transaction, lock_exclusive, query_in
 
+UNREPORTED = "results.unreported"
+"""The number of laboratory Observations that have had no report for a day."""
 EPISODES_READ_SINCE = "episodes.read_since"
 """The setting with the time of the upgrade from a release up to 0.11.0."""
 

@@ -3,6 +3,7 @@
 from collections.abc import Iterable
 
 from medmost.domain.patients.attribution import is_contested
+from medmost.domain.reasons import is_restricted
 from medmost.domain.record import Side
 from medmost.domain.states import Hold, PairState
 from medmost.store.channels import documents
@@ -22,7 +23,7 @@ from medmost.sync.pairs.patients.erased_pairs import is_erased
 from medmost.sync.pairs.patients.owners import related_numbers
 from medmost.sync.pairs.patients.policy_changes import expedite_checks
 from medmost.sync.pairs.patients.policy_identity import snapshot
-from medmost.sync.pairs.results.kept_copies import keeps_signature
+from medmost.sync.pairs.results.reviews import keeps_signature
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.sync.stops import safety_stops
 from medmost.sync.waits import postpone, slot_waits, swaps
@@ -97,7 +98,7 @@ def _loses_documents(work: UnitOfWork, row: PairRow) -> bool:
         return False
     if row.pair.first_copy.awaits_clinic or row.pair.closed:
         return True
-    if row.pair.emias.restricted and not keeps_signature(work, row.pair):
+    if is_restricted(row.pair) and not keeps_signature(work, row.pair):
         return True
     return (
         row.state is PairState.NO_CONSENT

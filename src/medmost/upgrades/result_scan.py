@@ -23,6 +23,7 @@ from medmost.sync.commit import finish
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.results.disclosures import has_released_notes, lacks_order_names, restrict_by_name
+from medmost.sync.pairs.results.reviews import has_released_restriction
 from medmost.sync.pairs.results.specimen_notes import needs_new_file
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 
@@ -62,9 +63,12 @@ def has_copy_without_values(pair: Pair) -> bool:
 
 
 def _check_names(work: UnitOfWork, row: PairRow) -> bool:
-    if restrict_by_name(work.context, row.pair):
+    """Apply the names in a stored result. Only a read tells an order's code from its result's own."""
+    is_released_restriction = has_released_restriction(row.pair)
+    if restrict_by_name(work.context, row.pair) or is_released_restriction:
         replan(work, row)
-    return lacks_order_names(work.context, row.pair)
+    is_composed = RESULT in work.context.normalized_kinds
+    return (is_released_restriction and is_composed) or lacks_order_names(work.context, row.pair)
 
 
 def _needs_read(work: UnitOfWork, row: PairRow) -> bool:

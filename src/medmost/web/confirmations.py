@@ -56,7 +56,7 @@ CONFIRMATION_LABELS: Final = Choices(
         "read_new": Label("New or changed records were read from EMIAS."),
         "read_nothing": Label("No new records were read for this patient."),
         "released": Label("Checked. The record is released."),
-        "sentence_confirmed": Label("Confirmed. The copies are being withdrawn."),
+        "reviewed": Label("The decision is saved. You can reverse it on this page."),
         "reopened": Label("The record is back in its task."),
         "repair_partly": Label(
             "Not everything was repaired. See the records and their tasks for the reasons."

@@ -13,6 +13,7 @@ GROUPS: Final[tuple[tuple[Label | None, tuple[tuple[str, Label, Right], ...]], .
         Label("Work"),
         (
             ("/tasks", Label("Tasks"), Right.RECORDS),
+            ("/reviews", Label("Reviews"), Right.VALUES),
             ("/documents", Label("To sign"), Right.RECORDS),
             ("/signing", Label("My documents"), Right.OWN_DOCUMENTS),
             ("/entries", Label("Double entry"), Right.RECORDS),

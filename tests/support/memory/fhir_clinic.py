@@ -156,7 +156,9 @@ class FhirClinic:
         return reading.fields
 
     async def held_for(self, kind: str, id_: str) -> list[str]:
-        return [problem.field for problem in (await self.reading(kind, id_)).problems]
+        """Return the fields that make a record invalid, and the causes of its doubts."""
+        reading = await self.reading(kind, id_)
+        return [*(problem.field for problem in reading.problems), *(doubt.cause for doubt in reading.doubts)]
 
     async def create(self, kind: str, fields: Fields, origin: str = "mm-1") -> Observation:
         doc = MAPPINGS[kind].write(Side.EMIAS, fields, None)

@@ -4,7 +4,7 @@ NO_PATIENT_DATA = """
     account activity alembic_version audit_coverage body_dictionary books brake checkpoint clinic_activity
     clinic_count console_session contact credential cursor dictionary drift entry_count event key_ring lease
     mapping_version proposal pulse setting shape signed_checkpoint stage tally task trial trouble unknown_code
-    monthly_count repeated_sentence
+    monthly_count sentence_decision
 """.split()
 """These tables have neither a patient's values nor a record's ID."""
 
@@ -12,7 +12,7 @@ END_WITH_ERASURE = """
     alias assignment citizen_report conflict delivery document former_key former_patient known_snils link
     missing_value number_assignment number_history offer pair pair_cause pair_day pair_recheck pair_suspicion
     person_policy policy_check record_clinic record_gap result_reread task_note_item task_note_patient
-    audit_finding result_sentence task_owner task_wait upcoming_appointment
+    audit_finding record_review task_owner task_wait upcoming_appointment
 """.split()
 """An erasure deletes the rows that refer to the patient, or to one of the patient's pairs or links.
 

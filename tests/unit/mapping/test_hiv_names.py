@@ -104,14 +104,16 @@ def test_setting_only_adds_to_the_hiv_codes(tmp_path, value: str | None) -> None
         ({"title": "ВИЧ, скрининг"}, ()),
         ({"conclusion": "Гемолиза нет. ИФА на ВИЧ положительный\nПовторить"}, ("ИФА на ВИЧ положительный",)),
         ({"conclusion": "Найден вирус\nиммунодефицита"}, ("Найден вирус иммунодефицита",)),
-        ({"conclusion": f"{FOOTER}\nВИРУС\nИММУНОДЕФИЦИТА"}, ()),
+        ({"conclusion": f"{FOOTER}\nВИРУС\nИММУНОДЕФИЦИТА"}, (FOOTER, "ВИРУС ИММУНОДЕФИЦИТА")),
+        ({"specimen": "Кровь на ВИЧ"}, ("Кровь на ВИЧ",)),
         ({"observations": [{"name": "Комментарий", "value": "ВИЧ обнаружен"}]}, ("ВИЧ обнаружен",)),
         ({"cancel_reason": "Повторить Ф-50"}, ("Повторить Ф-50",)),
     ],
 )
-def test_names_and_texts_withhold_without_a_list(fields: dict, sentences: tuple[str, ...]) -> None:
+def test_names_withhold_and_texts_hold_without_a_list(fields: dict, sentences: tuple[str, ...]) -> None:
     found = reading([], **fields)
-    assert (found.restricted, found.is_restricted_by_name, found.sentences) == (True, True, sentences)
+    assert found.restricted == found.is_restricted_by_name == (not sentences)
+    assert tuple(doubt.subject for doubt in found.doubts) == sentences
 
 
 @pytest.mark.parametrize(
@@ -129,7 +131,8 @@ def test_names_and_texts_withhold_without_a_list(fields: dict, sentences: tuple[
     ],
 )
 def test_listed_sentence_does_not_count(fields: dict, is_withheld: bool) -> None:
-    assert reading([], (FOOTER, "Врач сообщает: гепатиты; ВИЧ; сифилис"), **fields).restricted is is_withheld
+    found = reading([], (FOOTER, "Врач сообщает: гепатиты; ВИЧ; сифилис"), **fields)
+    assert bool(found.strictness) is is_withheld
 
 
 @pytest.mark.parametrize("name", ["Антитела к ВИЧ", "Калий"])
@@ -148,7 +151,8 @@ async def test_fhir_result_is_named_by_its_orders_and_comments(place: str, name:
         report("Observation/o", basedOn=[reference, ref("#contained")], contained=[order("contained")]),
     )
     doc = (await clinic.record("result", "r")).doc
-    assert MAPPINGS["result"].read(Side.EMIAS, doc).restricted is ("ВИЧ" in name)
+    found = MAPPINGS["result"].read(Side.EMIAS, doc)
+    assert (found.restricted, bool(found.doubts)) == (False, "ВИЧ" in name)
 
 
 def test_name_is_not_the_reason_if_a_code_is_listed_and_gives_no_code() -> None:

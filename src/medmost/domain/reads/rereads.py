@@ -95,7 +95,7 @@ def _is_late_enough(read: Reread, suspicion: Suspicion) -> bool:
 
 def content_digest(reading: Reading | None) -> bytes:
     problems = [(problem.field, problem.reason) for problem in reading.problems] if reading else None
-    content = reading and (reading.fields, problems, reading.restricted)
+    content = reading and (reading.fields, problems, reading.restricted, *reading.doubts)
     return sha256(msgspec.json.encode(content, order="sorted")).digest()[:8]
 
 

@@ -35,7 +35,7 @@ def has_gone_back(state: SideState, observation: Observation, reading: Reading |
     order = compare_times(state.modified_ms, observation.modified_ms)
     if state.was_deleted:
         return order <= 0 and observation.version <= state.version
-    lifts_restriction = state.restricted and reading is not None and not reading.restricted
+    lifts_restriction = reading is not None and reading.strictness < state.strictness
     is_earlier = order < 0 or (order == 0 and lifts_restriction)
     return is_earlier and observation.version in state.earlier_versions
 

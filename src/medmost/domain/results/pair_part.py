@@ -6,6 +6,8 @@ from typing import NamedTuple
 
 import msgspec
 
+from medmost.domain.results.doubts import Review
+
 
 class Findings(msgspec.Struct, frozen=True, array_like=True):
     """The digests of a result's findings (`domain.results.findings`)."""
@@ -94,9 +96,12 @@ class ResultPart(msgspec.Struct):
     shown: Shown | None = None  # it survives a withdrawal of the copy or of consent
     has_unseen_note: bool = False  # a hidden note has changed since publication (`specimen_notes`)
     has_unserved_file: bool = False  # the registered document has a note about a withheld test
-    # The digests of the sentences that alone restrict the result, and whether its copy stays despite them.
-    sentences: tuple[bytes, ...] = ()
-    keeps_copy: bool = False
+    # These also apply to a vaccination. `sync.pairs.results.reviews` derives the others from `review`.
+    review: Review | None = None
+    is_released: bool = False  # a decision covers every doubt
+    is_listed: bool = False  # it has an entry in `store.records.indexes.reviews`
+    keeps_copy: bool = False  # the record awaits a review, and its copy is still true
+    kept_for: bytes = b""  # the digest of the clinic's content when that was found
     # When the record got another doctor, until that doctor's document is registered.
     doctor_changed_at: float = 0.0
     card_check: CardCheck | None = None

@@ -12,6 +12,7 @@ from medmost.domain.patients.pair_part import ErasedCopy, Filing
 from medmost.domain.reads.pair_part import Retained, Suspicion
 from medmost.domain.record import Fields, Side
 from medmost.domain.requests.pair_part import Applicant
+from medmost.domain.results.doubts import Review
 from medmost.domain.results.pair_part import CardCheck, Correction, ErasedSet, Shown
 from medmost.domain.safety_stops import FieldFlip
 from medmost.domain.states import Hold
@@ -70,7 +71,10 @@ class Decisions(msgspec.Struct, rename=_STORED_NAMES, omit_defaults=True):
     retained: tuple[Retained, ...] = ()
     is_settled: bool = False
     awaits_clinic: bool = False
-    sentences: tuple[bytes, ...] = ()
+    review: Review | None = None
+    is_released: bool = False
+    is_listed: bool = False
+    kept_for: bytes = b""
     keeps_copy: bool = False
     hidden_cause: HiddenCause | None = None
     was_held_back: bool = False

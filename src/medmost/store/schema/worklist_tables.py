@@ -25,25 +25,27 @@ record_gap = Table(
     Index("record_gap_parent", "parent", "pair"),
 )
 
-result_sentence = Table(
-    "result_sentence",  # see `store.records.indexes.sentences`
+record_review = Table(
+    "record_review",  # see `store.records.indexes.reviews`
     metadata,
     Column("pair", INT64, primary_key=True, autoincrement=False),
-    Column("sentence", String, primary_key=True),
-    Column("has_values", INT64, nullable=False),
-    Column("keeps_copy", INT64, nullable=False),
-    Column("added_at", Float),
-    Index("result_sentence_values", "sentence", "has_values", "pair"),
-    Index("result_sentence_copies", "sentence", "keeps_copy", "pair"),
-    Index("result_sentence_added", "sentence", "added_at", **where("added_at is not null")),
+    Column("kind", String, nullable=False),
+    Column("state", String, nullable=False),
+    Column("clinic", String, nullable=False),
+    Column("task", String, nullable=False),
+    Column("awaits_read", INT64, nullable=False),
+    Column("since", Float, nullable=False),
+    Index("record_review_state", "state", "pair"),
+    Index("record_review_task", "task", "state", "pair"),
+    Index("record_review_clinic", "clinic"),
+    Index("record_review_unread", "kind", "pair", **where("awaits_read = 1")),
 )
 
-repeated_sentence = Table(
-    "repeated_sentence",
+sentence_decision = Table(
+    "sentence_decision",
     metadata,
     Column("sentence", String, primary_key=True),
-    Column("found_at", Float, nullable=False),
-    Column("confirmed_at", Float),
+    Column("is_standard", INT64, nullable=False),
 )
 
 record_clinic = Table(

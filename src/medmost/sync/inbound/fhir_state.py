@@ -6,7 +6,7 @@ from typing import Protocol
 
 from medmost.crypto.cipher import Cipher
 from medmost.domain.reasons import Reason, reasons_of
-from medmost.domain.record import Doc, Observation, Side, StoredVersion
+from medmost.domain.record import Doc, Observation, Reading, Side, StoredVersion
 from medmost.domain.results.specimen_defects import DefectVocabulary
 from medmost.domain.states import PairState, Presence
 from medmost.store.database import Database
@@ -74,7 +74,9 @@ class FhirState[D: Dictionary]:
             ids = record_refs.pair_ids(tx, kind, Side.EMIAS.value, refs)
             stored = (row.pair for row in pairs.by_ids(tx, self._context.cipher, ids.values()).values())
             withheld = {
-                pair.id: pair.emias.version for pair in stored if Reason.RESTRICTED in reasons_of(pair)
+                pair.id: pair.emias.version
+                for pair in stored
+                if pair.emias.restricted and not pair.result.keeps_copy
             }
             return {ref: withheld[id_] for ref, id_ in ids.items() if id_ in withheld}
 
@@ -124,8 +126,8 @@ class FhirState[D: Dictionary]:
 
         return await self._database.read(read) if records and self._context.cipher.has_erasures else records
 
-    def restricts(self, kind: str, doc: Doc) -> bool:
-        return self._context.mappings[kind].read(Side.EMIAS, doc).restricted
+    def reading(self, kind: str, doc: Doc) -> Reading:
+        return self._context.mappings[kind].read(Side.EMIAS, doc)
 
 
 def _is_unlinked(work: WorkingSet, header: Observation) -> bool:
@@ -141,7 +143,7 @@ def _is_unlinked(work: WorkingSet, header: Observation) -> bool:
     if not header.doc:
         return True
     mapped = work.context.map_observation(header)
-    if mapped.reading is None or mapped.reading.restricted:
+    if mapped.reading is None or mapped.reading.strictness:
         return False
     patient = mapped.patient_index
     return bool(patient and row.patient_index and work.same_patient(patient, row.patient_index))

@@ -48,7 +48,7 @@ def unverified_pair(work: WorkingSet, record: MappedObservation) -> PairRow | No
     if not is_unreadable(observation.doc) or (row := _stored_pair(work, observation)) is None:
         return None
     state = row.pair.side(observation.side)
-    is_newly_restricted = bool(record.reading and record.reading.restricted) and not state.restricted
+    is_newly_restricted = record.reading is not None and record.reading.strictness > state.strictness
     is_changed = observation.version > max(state.version, 0) or _has_other_members(observation.doc, state.doc)
     return None if is_changed or is_newly_restricted else row
 

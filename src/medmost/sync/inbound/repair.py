@@ -64,7 +64,7 @@ def reset_if_content_changed(context: Context, pair: Pair, mapped: MappedObserva
     ):
         return
     # An earlier release may have delivered a record that is now read as withdrawn or restricted.
-    if reading is None or reading.restricted != state.restricted:
+    if reading is None or context.has_other_restriction(pair.kind, state, reading):
         state.doc = None
     if state.current is None or reading is None:
         return

@@ -21,7 +21,7 @@ from medmost.domain.results.corrections import keeps_wording
 from medmost.domain.results.marks import with_correction
 from medmost.domain.states import PairState, Presence
 from medmost.mapping.compiler import KindMapping
-from medmost.mapping.restrictions import withholds
+from medmost.mapping.restrictions import with_retained
 from medmost.store.controls import drift, mapping_versions
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
@@ -42,11 +42,11 @@ class _Mapped(NamedTuple):
     fields: Fields | None
     problems: tuple[Problem, ...]
     gaps: tuple[Problem, ...]
-    restricted: bool
+    strictness: int
 
 
 def _stored(state: SideState) -> _Mapped:
-    return _Mapped(state.current, state.problems, state.gaps, state.restricted)
+    return _Mapped(state.current, state.problems, state.gaps, state.strictness)
 
 
 def without_suffix(stored_version: str) -> str:
@@ -107,7 +107,7 @@ def _discard_unreadable(pair: Pair, kind: Kind, before: dict[Side, _Mapped]) -> 
             state.doc = None
             state.problems = ()
             pair.drift.remapped_sides += (side,)
-            state.restricted |= before[side].restricted
+            state.set_strictness(max(state.strictness, before[side].strictness))
 
 
 def discard_invalid_document(pair: Pair) -> bool:
@@ -150,8 +150,8 @@ def remap_pair(
     )
     for side in BOTH:
         changed = changed or after[side] != _stored(pair.side(side))
-    # A sentence may now be listed, although another one still restricts the result.
-    if not (changed or pair.result.sentences):
+    # A sentence may now be listed, although another one still holds the result.
+    if not (changed or pair.emias.is_doubted):
         return False
     pair.emias.edits = pairing.undelivered_edits(pair.emias)
     for held_side, name in was_held:
@@ -166,7 +166,8 @@ def remap_pair(
             _update_baseline(pair, field.name, before, remapped, compares_anew=compares_anew)
     for side in BOTH:
         state = pair.side(side)
-        state.current, state.problems, state.gaps, state.restricted = after[side]
+        state.current, state.problems, state.gaps, strictness = after[side]
+        state.set_strictness(strictness)
         emptied = [
             name
             for name in state.dropped_fields
@@ -186,8 +187,12 @@ def _remap_side(state: SideState, side: Side, mapping: KindMapping, apply_holds:
         return _stored(state)
     reading = apply_holds(side, mapping.read(side, doc))
     fields = None if reading.problems else reading.fields
-    has_retained_label = state.restricted and withholds(mapping.rule, reading.fields)
-    return _Mapped(fields, reading.problems, reading.gaps, reading.restricted or has_retained_label)
+    return _Mapped(
+        fields,
+        reading.problems,
+        reading.gaps,
+        with_retained(mapping.rule, reading, state.strictness).strictness,
+    )
 
 
 def _marked(pair: Pair, fields: Fields, marks: ResultMarks | None, now: float) -> Fields:

@@ -145,4 +145,4 @@ class SchemaWatch:
             return reading
         problems = tuple(problem for problem in reading.problems if problem.field.split("[")[0] not in lost)
         fields = reading.fields | {name: last_known[name] for name in lost}
-        return Reading(fields, problems, reading.gaps, reading.restricted, sentences=reading.sentences)
+        return Reading(fields, problems, reading.gaps, reading.restricted, doubts=reading.doubts)

@@ -1,6 +1,6 @@
 """Read held records again if a failed read may be the cause.
 
-Such a record can become valid without appearing in any list.
+Such a record can become valid, or lose its doubt, without appearing in any list.
 """
 
 from collections.abc import Mapping, Sequence
@@ -13,7 +13,7 @@ from medmost.domain.record import Observation
 from medmost.domain.states import PairState
 from medmost.store.filters import NO_FILTER
 from medmost.store.records import pairs
-from medmost.store.records.indexes import causes
+from medmost.store.records.indexes import causes, reviews
 from medmost.store.transaction import Transaction
 from medmost.sync.commit import finish
 from medmost.sync.inbound.ingest import IngestResult, delivery_topics, ingest_mapped
@@ -42,8 +42,12 @@ class HeldRereads:
         database = self._poller.database
         self._last_ids[kind], held = await database.read(partial(self._next_batch, kind=kind))
         if held:
+            requested_at = self._context.clock.now()
             observations = await self._read(kind, list(held))
-            result = await database.write(partial(self._ingest_valid, held=held, observations=observations))
+            ingest = partial(
+                self._ingest_valid, held=held, observations=observations, requested_at=requested_at
+            )
+            result = await database.write(ingest)
             self._poller.wakeup.notify(*delivery_topics(result.due_sides))
 
     async def _read(self, kind: str, refs: list[str]) -> list[Observation]:
@@ -61,7 +65,8 @@ class HeldRereads:
     def _next_ids(self, tx: Transaction, kind: str) -> list[int]:
         after = self._last_ids.get(kind, 0)
         if isinstance(self._system, ComposesRecords):
-            return causes.page(tx, [kind], [PairState.INVALID], NO_FILTER, after=after, limit=BATCH_SIZE)
+            invalid = causes.page(tx, [kind], [PairState.INVALID], NO_FILTER, after=after, limit=BATCH_SIZE)
+            return sorted({*invalid, *reviews.awaiting_read(tx, kind, after, BATCH_SIZE)})[:BATCH_SIZE]
         detail = f"{self._poller.side} * {UNREADABLE}"
         return causes.invalid_with_detail(tx, kind, detail, after=after, limit=BATCH_SIZE)
 
@@ -70,11 +75,15 @@ class HeldRereads:
         rows = pairs.by_ids(tx, self._context.cipher, ids)
         states = {id_: row.pair.side(self._poller.side) for id_, row in rows.items()}
         held = {
-            state.ref: (id_, state.version) for id_, state in states.items() if state.ref and state.problems
+            state.ref: (id_, state.version)
+            for id_, state in states.items()
+            if state.ref and (state.problems or state.is_doubted)
         }
         return ids[-1] if len(ids) == BATCH_SIZE else 0, held
 
-    def _ingest_valid(self, tx: Transaction, held: Held, observations: Sequence[Observation]) -> IngestResult:
+    def _ingest_valid(
+        self, tx: Transaction, held: Held, observations: Sequence[Observation], requested_at: float
+    ) -> IngestResult:
         work = UnitOfWork(tx, self._context, READ.action)
         valid = []
         work.load([pair for pair, __ in held.values()])
@@ -90,6 +99,13 @@ class HeldRereads:
                 if observation.version < version and observation.modified_ms == state.modified_ms:
                     state.version = observation.version
                     work.dirty.add(pair)
+            elif (
+                state.is_doubted
+                and record.reading
+                and self._context.has_other_restriction(observation.kind, state, record.reading)
+            ):
+                record.requested_at = requested_at  # an Encounter is no part of the version
+                valid.append(record)
         if not valid:
             return IngestResult(0)
         finish(work)

@@ -11,6 +11,7 @@ from typing import Literal, NamedTuple
 
 from medmost.domain.errors import MedmostError
 from medmost.domain.record import Doc
+from medmost.domain.results.doubts import Doubt
 from medmost.domain.results.specimen_defects import DefectVocabulary
 from medmost.systems.fhir.datatypes import element, elements, string
 from medmost.systems.fhir.terminology import Terminology
@@ -18,7 +19,9 @@ from medmost.systems.specimen_defects import builtin_defects
 
 ORDER = "ServiceRequest"
 ENCOUNTER = "Encounter"
-RESTRICTING_TYPES = (ORDER, ENCOUNTER)
+EPISODE = "EpisodeOfCare"
+EPISODE_TYPES = (ENCOUNTER, EPISODE)
+RESTRICTING_TYPES = (ORDER, *EPISODE_TYPES)
 """The types that medmost reads for their restrictions. A record waits if the server refuses one of them."""
 _LITERAL = re.compile(r"(?:(.*)/)?([A-Z][A-Za-z]+)/([^/?#,|\s]+)(?:/_history/([^/?#\s]+))?")
 
@@ -68,7 +71,8 @@ class Graph:
     wanted: set[Lookup] = field(default_factory=set)
     deleted: set[Lookup] = field(default_factory=set)  # the resources that no longer exist
     denied: set[Lookup] = field(default_factory=set)  # the lookups that the server rejects or fails
-    refused: set[Lookup] = field(default_factory=set)  # those of `RESTRICTING_TYPES` that it rejects
+    refused: set[Lookup] = field(default_factory=set)  # those of `RESTRICTING_TYPES` that it rejects or hides
+    refused_types: set[str] = field(default_factory=set)  # it rejects every search for these
     failed: dict[Lookup, MedmostError] = field(default_factory=dict)  # those that make a record unreadable
     errors: list[MedmostError] = field(default_factory=list)  # one for each use of a failed lookup
     owners: dict[str, set[str]] = field(default_factory=dict)  # see `normalize.owners`
@@ -168,6 +172,7 @@ class Normalized:
     specimens: set[str] = field(default_factory=set)  # the IDs of those that other results can share
     superseded: bool = False  # it is withdrawn because another record now contains it
     origins: dict[Lookup, list[Doc]] = field(default_factory=dict)  # the resources reached through each one
-    episodes: dict[Lookup, list[Doc]] = field(default_factory=dict)  # see `normalize.episodes`
+    episodes: dict[Lookup, list[Doc]] = field(default_factory=dict)  # the same, but no part of the version
     refused: set[Lookup] = field(default_factory=set)  # the origins that the server refuses
+    doubts: list[Doubt] = field(default_factory=list)
     error: MedmostError | None = None  # the failure of a resource that it needs

@@ -12,7 +12,7 @@ from medmost.domain.record import Doc
 from medmost.systems.error_mapping import invalid_response_error, may_be_rejection
 from medmost.systems.fhir.bundles import BATCH_SIZE, UNUSED_ID
 from medmost.systems.fhir.client import FORBIDDEN, GONE, UNSUPPORTED, FhirClient
-from medmost.systems.fhir.graph import ENCOUNTER, RESTRICTING_TYPES, Graph, Lookup
+from medmost.systems.fhir.graph import EPISODE_TYPES, RESTRICTING_TYPES, Graph, Lookup
 from medmost.systems.fhir.normalize.owners import objects
 from medmost.systems.fhir.read_log import ReadLog
 from medmost.systems.fhir.versions import version_of
@@ -78,7 +78,7 @@ class GraphLoader:
 
         Encounters stay wanted while anything else is, because that can refer to more of them.
         """
-        others = {lookup for lookup in graph.wanted if lookup.type != ENCOUNTER}
+        others = {lookup for lookup in graph.wanted if lookup.type not in EPISODE_TYPES}
         wanted = sorted(others or graph.wanted)
         graph.wanted = graph.wanted.difference(wanted)
         graph.loaded |= {lookup: [] for lookup in wanted}
@@ -108,7 +108,7 @@ class GraphLoader:
                 await self._require_access(type_, group, until)
 
     async def _load_restricting(self, graph: Graph, group: list[Lookup], until: float) -> None:
-        """Load orders or Encounters. If the server refuses their type, only their own records wait."""
+        """Load a restricting type. If the server refuses all of it, only their own records wait."""
         type_ = group[0].type
         if not await self._has_type(type_, until):
             return
@@ -122,6 +122,7 @@ class GraphLoader:
         if is_refused:
             graph.denied.update(group)
             graph.refused.update(group)
+            graph.refused_types.add(type_)
         elif any(graph.loaded[lookup] for lookup in group):
             await self.log.add_type(type_)
 
@@ -129,7 +130,7 @@ class GraphLoader:
         """Load lookups that differ only in their values."""
         graph.loaded |= {lookup: [] for lookup in group}
         # Nearly every result has its own Encounter, so one search loads those of a whole page.
-        size = self._client.max_batch_size if group and group[0].type == ENCOUNTER else BATCH_SIZE
+        size = self._client.max_batch_size if group and group[0].type in EPISODE_TYPES else BATCH_SIZE
         load_batch = partial(self._load_batch, graph, until=until)
         async for __, pending in self._client.in_batches(group, load_batch, size):
             await self._load_each(graph, pending, until)
@@ -207,6 +208,8 @@ class GraphLoader:
                 self._recent.add(lookup.type, lookup.value)
             elif response.status == GONE:
                 graph.deleted.add(lookup)
+            elif lookup.type in RESTRICTING_TYPES:  # a server may deny access with status 404
+                graph.refused.add(lookup)
         elif lookup.by == "deleted":
             graph.loaded[lookup] = await self._last_schedule(lookup.value, until)
         elif lookup.by in ("identifier", "identifiers", "version"):

@@ -8,9 +8,9 @@ import hashlib
 from collections.abc import Callable, Collection, Iterable
 from typing import Literal
 
-from medmost.domain.record import Doc
+from medmost.domain.record import Doc, Reading
 from medmost.systems.fhir.graph import Lookup, Normalized
-from medmost.systems.fhir.normalize import keep_withheld, restrictions_of
+from medmost.systems.fhir.normalize import keep_doubted, keep_withheld, restrictions_of
 
 
 class ResultOrigins:
@@ -24,26 +24,30 @@ class ResultOrigins:
         self._lost = [lookup for lookup, found in self._origins.items() if not found]
         self.absent = [lookup for lookup in self._lost if lookup in record.origins]  # they lower the version
         self.keys = self._keys("restricts", self._origins) | self._keys("absent", record.origins)
+        self.keys |= self._keys("names", record.origins)
 
-    def apply(
-        self, stored: set[str], restricts: Callable[[Doc], bool], *, is_withheld_as_is: bool
-    ) -> set[str]:
+    def apply(self, stored: set[str], read: Callable[[Doc], Reading], *, is_withheld_as_is: bool) -> set[str]:
         """Label the result if an absent origin restricted it, and return the facts to store.
 
         Args:
             stored: The facts from earlier reads.
-            restricts: Returns whether the mapping withholds a document.
+            read: Returns the mapping's reading of a document.
             is_withheld_as_is: Whether the result is withheld and none of its readable resources is newer.
         """
         causes = []
         earlier = stored & self._keys("restricts", self._origins)
-        if restricts(self._record.doc):
-            causes = [
-                key for key, found in self._origins.items() if found and restricts(restrictions_of(found))
-            ]
+        whole = read(self._record.doc)
+        suspects = self._origins.items() if whole.strictness else ()
+        readings = {key: read(restrictions_of(found)) for key, found in suspects if found}
+        if whole.restricted:
+            causes = [key for key, reading in readings.items() if reading.restricted]
         elif is_withheld_as_is and not earlier:  # an earlier release or a new setting has withheld it
             causes = [lookup for lookup in self.absent if stored.isdisjoint(self._keys("absent", [lookup]))]
         facts = self._keys("restricts", causes) | self._keys("absent", self.absent)
+        # A deleted order that named an HIV test must not end the review.
+        named = [key for key in self.absent if self._keys("names", [key]) & stored]
+        keep_doubted(self._record, named)
+        facts |= self._keys("names", [*named, *(key for key, reading in readings.items() if reading.doubts)])
         lost = {lookup for lookup in self._lost if self._keys("restricts", [lookup]) & (facts | earlier)}
         if not lost:
             return facts
@@ -51,7 +55,7 @@ class ResultOrigins:
         self._record.incomplete |= not lost.isdisjoint(self._record.origins.keys() - self._record.refused)
         return facts | earlier
 
-    def _keys(self, fact: Literal["restricts", "absent"], lookups: Iterable[Lookup]) -> set[str]:
+    def _keys(self, fact: Literal["restricts", "names", "absent"], lookups: Iterable[Lookup]) -> set[str]:
         """Return digests, because an identifier can contain personal data."""
         texts = (f"{fact}|{self._ref}|{key.type}|{key.qualifier}|{key.value}" for key in lookups)
         return {"origin:" + hashlib.blake2b(text.encode(), digest_size=12).hexdigest() for text in texts}

@@ -10,7 +10,7 @@ from collections.abc import Iterable
 from medmost.domain.record import Doc
 from medmost.systems.fhir.graph import Graph, Normalized
 from medmost.systems.fhir.membership import REPORT, MembershipStore
-from medmost.systems.fhir.normalize.origins import origin_queries
+from medmost.systems.fhir.normalize.origins import context_queries
 from medmost.systems.fhir.normalize.owners import member_keys, ref_of
 
 _MEMBERS = ("subject", "basedOn", "derivedFrom")
@@ -27,7 +27,7 @@ async def save_sufficient(
     is_sufficient = {}
     for resource, record in results:
         if not record.withdrawn:
-            named = {query for _, query in origin_queries(outline(resource), graph)}
+            named = {query for _, query in context_queries(outline(resource), graph)}
             is_sufficient[_key(resource)] = record.error is None and named.issuperset(record.origins)
     stored = {key for key, _ in await store.by_members(is_sufficient)}
     await store.add({(key, key) for key in is_sufficient.keys() - stored if is_sufficient[key]})

@@ -6,7 +6,6 @@ from typing import Any
 
 from medmost.domain.record import Side
 from medmost.store.records import pairs
-from medmost.store.records.indexes import sentences
 from medmost.store.transaction import Transaction
 from medmost.sync.commit import finish
 from medmost.sync.pairs.replan import replan
@@ -99,19 +98,10 @@ async def _selected_note(env: ConsoleEnv) -> Click:
     return Click(await _task_page(env), "^Dismiss selected", {"id": str(await _pair(env, "result", "level"))})
 
 
-async def _repeated_sentence(env: ConsoleEnv) -> None:
+async def _doubted_result(env: ConsoleEnv) -> Click:
     await _linked_patient(env)
-    await _result(env, "first")
-    pair = await _pair(env, "result", "level")
-
-    def add(tx: Transaction) -> None:
-        sentences.add_repeated(tx, "footer", 0)
-        tx.execute(
-            "INSERT INTO result_sentence (sentence, pair, has_values, keeps_copy) VALUES ('footer',?,1,0)",
-            (pair,),
-        )
-
-    await env.backend.database.write(add)
+    await _result(env, "first", conclusion="ВИЧ отрицает.")
+    return Click("/reviews", "^Release")
 
 
 # ---------------------------------------------------------------- reports, identities and links
@@ -167,9 +157,11 @@ CASES = [
         spared=_wait_of_second_result,
     ),
     Case(
-        route="/tasks/{task:str}/confirm",
-        prepare=_on_task(_repeated_sentence, "^It reveals a test"),
-        interfere=None,
+        route="/reviews",
+        prepare=_doubted_result,
+        interfere=lambda env: _result(env, "first", conclusion="ВИЧ обнаружен."),
+        edit=lambda env: _result(env, "first", conclusion=f"ВИЧ отрицает. {UNSEEN}"),
+        sends={Side.GOSUSLUGI: 1},
         asks=True,
     ),
     Case(

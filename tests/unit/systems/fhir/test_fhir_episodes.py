@@ -3,11 +3,12 @@
 from datetime import timedelta
 
 import pytest
+from msgspec.structs import astuple
 
 from medmost.domain.record import Side
 from medmost.features.setup.checks.connectivity import check
 from medmost.sync.rereads.verification import Verification
-from medmost.systems.fhir.normalize import episodes
+from medmost.systems.fhir.normalize import origins
 from support.documents.clinic import CHANNELS, deliver, load_dictionaries, send_documents, sign_all
 from support.documents.fhir_laboratory import laboratory, signed_report
 from support.fakes.remd import Register
@@ -76,6 +77,23 @@ async def test_label_of_an_encounter_reaches_its_records(resources: list[Resourc
     assert not await is_restricted(clinic)
 
 
+@pytest.mark.parametrize("record", [result(**DURING), immunization(**DURING)])
+@pytest.mark.parametrize("labeled", ["stay", "course"])
+@pytest.mark.parametrize("code", ["V", "HIV"])
+async def test_label_of_a_stay_or_an_episode_outlives_it(tmp_path, record, labeled: str, code: str) -> None:
+    context = {
+        "stay": encounter("stay", partOf=ref("Encounter/e"), episodeOfCare=[ref("EpisodeOfCare/course")]),
+        "course": {"resourceType": "EpisodeOfCare", "id": "course", "patient": ref("Patient/p")},
+    }
+    clinic = FhirClinic(patient(), encounter(partOf=ref("Encounter/stay")), *context.values(), record)
+    async with clinic.synchronized(tmp_path):
+        assert not await is_restricted(clinic)
+        clinic.put(context[labeled] | label(code))
+        assert await is_restricted(clinic)
+        clinic.server.remove("Encounter", "e")
+        assert await is_restricted(clinic)
+
+
 @pytest.mark.parametrize(
     "resources",
     [
@@ -90,7 +108,7 @@ async def test_label_of_an_encounter_reaches_its_records(resources: list[Resourc
 )
 async def test_only_nopat_is_inherited_from_a_patient(resources: list[Resource]) -> None:
     clinic = FhirClinic(*resources)
-    for code in ("R", "V", "NOPAT"):
+    for code in ("R", "V", "HIV", "NOPAT"):
         clinic.put(patient(**label(code)))
         assert await is_restricted(clinic) == (code == "NOPAT")
 
@@ -132,7 +150,7 @@ async def test_document_of_an_earlier_release_is_checked_before_it_is_sent(tmp_p
     clinic = laboratory()
     clinic.put(encounter(**label(code)), signed_report("Observation/o", **DURING))
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(episodes, "encounter_queries", lambda *_: ())
+        patch.delitem(origins._LINKS, "encounter")
         async with clinic.synchronized(tmp_path, prepare, channels=CHANNELS) as app:
             patch.undo()
             app.context.clock.skipped_seconds += 1
@@ -147,7 +165,7 @@ async def test_queued_vaccination_of_an_earlier_release_is_checked(tmp_path, cod
     clinic = FhirClinic(patient(), encounter(**label(code)))
     async with clinic.synchronized(tmp_path) as app:
         with pytest.MonkeyPatch.context() as patch:
-            patch.setattr(episodes, "encounter_queries", lambda *_: ())
+            patch.delitem(origins._LINKS, "encounter")
             clinic.put(immunization(**DURING))
             await app.engine.poll_once()
         app.context.clock.skipped_seconds += 1
@@ -167,7 +185,8 @@ async def test_queued_vaccination_of_an_earlier_release_is_checked(tmp_path, cod
 async def test_published_records_are_verified_right_after_the_upgrade(tmp_path, resources) -> None:
     clinic = FhirClinic(*resources)
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(episodes, "query_of", lambda *_: None)
+        patch.delitem(origins._LINKS, "encounter")
+        patch.setattr(origins, "cards_of", lambda *_: {})
         async with clinic.synchronized(tmp_path) as app:
             patch.undo()
             verification = Verification(app.engine.pollers[Side.EMIAS], FILE, clinic.system._settings, AUDIT)
@@ -194,14 +213,19 @@ async def test_server_without_encounters_holds_nothing() -> None:
     assert not await is_restricted(clinic)
 
 
-@pytest.mark.parametrize(("status", "held_for"), [(401, "Encounter"), (403, "Encounter"), (500, "encounter")])
+@pytest.mark.parametrize(
+    ("status", "held_for"), [(401, "unreadable"), (403, "unreadable"), (500, "encounter")]
+)
 async def test_one_failing_encounter_holds_only_its_record(status: int, held_for: str) -> None:
     other = result(id="other", encounter=ref("Encounter/other"))
     clinic = FhirClinic(patient(), encounter(), encounter("other"), result(**DURING), other)
     clinic.server.reject_pages_with("Encounter", {"e"}, status)
     records = await clinic.system.read_many("result", ["r", "other"])
-    unread = {record.ref: (record.doc or {})["medmost"].get("unread") for record in records}
-    assert unread == {"r": [held_for], "other": None}
+    readings = {record.ref: MAPPINGS["result"].read(Side.EMIAS, record.doc or {}) for record in records}
+    held = {
+        ref: [cause for cause, *_ in (*map(astuple, r.problems), *r.doubts)] for ref, r in readings.items()
+    }
+    assert held == {"r": [held_for], "other": []}
 
 
 @pytest.mark.parametrize("is_logical", [False, True])

@@ -29,7 +29,7 @@ pytestmark = pytest.mark.slow
 HIV = "A26.06.049"
 NOPAT = {"meta": {"security": [{"code": "NOPAT"}]}}
 LISTED = {"code": coded(HIV, f"urn:oid:{SERVICES}")}
-RESULT = with_in_person_services(MAPPINGS, [HIV])["result"]
+RESULT = with_in_person_services(MAPPINGS, [HIV], listed=[HIV])["result"]
 ORDERED = {"basedOn": [ref("ServiceRequest/s")]}
 DERIVED = {"derivedFrom": [ref("Observation/source")]}
 NUMBER = {"system": "urn:orders", "value": "7"}
@@ -126,7 +126,7 @@ async def test_standalone_value_follows_its_source(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     "based_on",
     [
-        [ref("ServiceRequest/missing")],
+        [{"identifier": NUMBER | {"value": "missing"}}],
         [ref("CarePlan/s")],
         [ref("https://elsewhere.invalid/ServiceRequest/s")],
         [{"type": "CarePlan", "identifier": NUMBER}],
@@ -153,7 +153,7 @@ async def test_refused_orders_hold_their_results_and_check_warns(tmp_path: Path,
     if status != 200:
         respond(clinic, "/ServiceRequest", status)
     async with clinic.synchronized(tmp_path) as app:
-        assert await app.states("result") == ({"level": 2} if status == 200 else {"level": 1, "invalid": 1})
+        assert await app.states("result") == ({"level": 2} if status == 200 else {"level": 1, "withheld": 1})
         findings = (await check(MAPPINGS, {Side.EMIAS: clinic.system})).findings
     assert [f.severity for f in findings if f.code == "MM-CHECK-ORDERS"] == ["warning"] * (status != 200)
 
@@ -183,10 +183,11 @@ async def test_lost_permission_does_not_lift_a_restriction() -> None:
     assert await clinic.held_for("result", "r") == ["ServiceRequest"]
 
 
-async def test_order_that_alone_is_denied_holds_its_result() -> None:
+@pytest.mark.parametrize("status", [403, 404, 410])
+async def test_order_that_alone_is_denied_holds_its_result(status: int) -> None:
     clinic = FhirClinic(patient(), answer())
-    respond(clinic, "/ServiceRequest/s", 403)
-    assert await clinic.held_for("result", "r") == ["ServiceRequest"]
+    respond(clinic, "/ServiceRequest/s", status)
+    assert await clinic.held_for("result", "r") == ([] if status == 410 else ["unreadable"])
 
 
 async def test_orders_are_read_in_batches() -> None:
@@ -206,7 +207,7 @@ def restarted(clinic: FhirClinic, *unavailable: str) -> FhirClinic:
     return other
 
 
-@pytest.mark.parametrize(("status", "held_for"), [(403, ["ServiceRequest"]), (500, ["basedOn"]), (400, [])])
+@pytest.mark.parametrize(("status", "held_for"), [(403, ["unreadable"]), (500, ["basedOn"]), (400, [])])
 async def test_failed_search_for_an_identifier(status: int, held_for: list[str]) -> None:
     clinic = FhirClinic(patient(), order(), answer(basedOn=[{"identifier": NUMBER}]))
     rejection = clinic.server.reject(status, "no")
@@ -234,7 +235,6 @@ async def test_restart_does_not_forget_that_the_server_has_orders(tmp_path: Path
             name: r for name, r in clinic.server.records.items() if name != "ServiceRequest"
         }
         assert (await later.reading("result", "r")).restricted
-        assert await later.held_for("result", "r") == ["ServiceRequest"]
         assert not await is_restricted(restarted(clinic, "ServiceRequest"))
 
 
@@ -269,7 +269,8 @@ async def test_order_that_never_existed_does_not_prolong_a_restriction(tmp_path:
         assert await is_restricted(clinic)
         clinic.put(answer())
         await app.synchronize()
-        assert await app.states("result") == {"level": 1}
+        assert not await is_restricted(clinic)
+        assert await clinic.held_for("result", "r") == ["unreadable"]
 
 
 @pytest.mark.parametrize(

@@ -6,7 +6,7 @@ from medmost.domain.states import DocumentState
 from medmost.store.channels import documents
 from medmost.sync.rereads.promises import stated_times
 from medmost.systems.fhir import normalize
-from medmost.systems.fhir.normalize import episodes
+from medmost.systems.fhir.normalize import origins
 from support.documents.clinic import (
     CHANNELS,
     deliver,
@@ -59,7 +59,7 @@ async def test_signed_document_is_checked_without_another_signature(tmp_path, no
     register = Register()
     with pytest.MonkeyPatch.context() as patch:
         read_without_defects(patch)
-        patch.setattr(episodes, "encounter_queries", lambda *_: ())
+        patch.delitem(origins._LINKS, "encounter")
         patch.setattr(normalize, "order_titles", lambda _: {})
         patch.setattr("medmost.sync.outbound.deferrals.lacks_order_names", lambda *_: False)
         async with signing(clinic, register, tmp_path) as app:

@@ -92,7 +92,8 @@ _EXPLANATIONS: Final = {
         Label("Only the clinic can disclose it. Do not tell the citizen its contents."),
     ),
 }
-_RESTRICTED_BY_NAME: Final = Label(
+IN_REVIEW: Final = Label("withheld from the patient because of a doubt: see “Reviews”")
+BY_NAME: Final = Label(
     "withheld from the patient: its text names a test that a doctor must communicate in person"
 )
 VISIBLE_LABELS: Final = Choices(
@@ -113,9 +114,9 @@ def explanation(code: str, since: float | None = None, *, advice: Label | None =
     return Explanation(code, text, todo, since)
 
 
-def restricted_by_name(since: float | None) -> Explanation:
-    """Return the explanation `restricted` for a result that has no listed code."""
-    text = {"ru": _RESTRICTED_BY_NAME.text("ru"), "en": _RESTRICTED_BY_NAME.text("en")}
+def restricted_for(label: Label, since: float | None) -> Explanation:
+    """Return the explanation `restricted` with a reason that needs access to values."""
+    text = {"ru": label.text("ru"), "en": label.text("en")}
     return replace(explanation("restricted", since), text=text)
 
 

@@ -8,7 +8,13 @@ from medmost.domain.record import Side
 from medmost.domain.wait_reasons import WaitReason
 from medmost.features.citizens.citizen import history
 from medmost.features.common.service import coded_value_labels
-from medmost.features.daily_work.patients.choices import CORRECTION_ADVICE, explanation, restricted_by_name
+from medmost.features.daily_work.patients.choices import (
+    BY_NAME,
+    CORRECTION_ADVICE,
+    IN_REVIEW,
+    explanation,
+    restricted_for,
+)
 from medmost.features.daily_work.patients.schemas import Explanation, PatientRecord
 from medmost.features.daily_work.status.schemas import Status
 from medmost.features.daily_work.tasks import snapshot
@@ -23,6 +29,7 @@ from medmost.features.daily_work.tasks.store import Problem
 from medmost.features.records.pairs.display import on_display
 from medmost.features.records.pairs.error_texts import declined_text
 from medmost.features.records.pairs.service import pair_lines
+from medmost.i18n.labels import Label
 from medmost.store.records import audit_findings
 from medmost.store.records.indexes import causes
 from medmost.store.records.indexes.causes import PairCause
@@ -30,6 +37,7 @@ from medmost.store.records.outbox import deliveries
 from medmost.store.records.outbox.deliveries import Delivery, behind_since
 from medmost.store.records.pairs import PairRow
 from medmost.sync.pairs.consents.authorization import visibility_of
+from medmost.sync.pairs.results.reviews import case_of
 from medmost.sync.pairs.working_set import WorkingSet
 
 _DELIVERED: Final = ("both", "registered", "portal_only")
@@ -61,8 +69,8 @@ def explain_records(
     for row, line in zip(rows, pair_lines(work.tx, app, rows, values), strict=True):
         cause = found[row.pair.id]
         # Only HIV tests are recognized by name, so this reason is a value. `pair_lines` journals the view.
-        if values and cause and cause.code == Reason.RESTRICTED and _is_restricted_by_name(app, row):
-            cause = restricted_by_name(cause.since)
+        if values and cause and cause.code == Reason.RESTRICTED and (label := _restriction(work, row)):
+            cause = restricted_for(label, cause.since)
         reasons = visibility_of(work, row).reasons
         is_named = values and reasons.isdisjoint({Reason.RESTRICTED, Reason.NO_CONSENT})
         fields = history.readable_fields(app.context, row) if is_named else {}
@@ -129,9 +137,15 @@ def explain_causes(
     return {row.pair.id: explain(row) for row in rows}
 
 
-def _is_restricted_by_name(app: App, row: PairRow) -> bool:
+def _restriction(work: WorkingSet, row: PairRow) -> Label | None:
+    if case_of(work.tx, work.context, row.pair):
+        return IN_REVIEW
     doc = row.pair.emias.doc
-    return doc is not None and app.context.mappings[row.pair.kind].read(Side.EMIAS, doc).is_restricted_by_name
+    return (
+        BY_NAME
+        if doc and work.context.mappings[row.pair.kind].read(Side.EMIAS, doc).is_restricted_by_name
+        else None
+    )
 
 
 def _delivery_cause(

@@ -2,9 +2,10 @@
 
 import asyncio
 from collections import Counter
+from contextlib import suppress
 
 from medmost.app import App
-from medmost.domain.errors import Fatal
+from medmost.domain.errors import Fatal, MedmostError
 from medmost.domain.record import Side
 from medmost.domain.results.marks import RESULT
 from medmost.features.citizens.links.bulk_import_service import link_waiting
@@ -12,11 +13,11 @@ from medmost.features.common.service import resolve_kinds
 from medmost.features.daily_work.status.collect import current_status
 from medmost.features.daily_work.status.route_monitor import review_routes
 from medmost.features.daily_work.status.schemas import ShowStatus, Status, SyncNow, SyncResult
+from medmost.features.daily_work.status.unreported_values import count_unreported
 from medmost.features.rollout.stages.monitor import TrialMonitor
 from medmost.operations.progress import Progress
 from medmost.store.database import timed_read
 from medmost.store.records.outbox import deliveries
-from medmost.sync.engine.repeated_sentences import RepeatedSentences
 from medmost.sync.inbound.poll import PollResult
 from medmost.sync.remapping.end_dates import apply_end_dates
 from medmost.sync.rereads import connections
@@ -68,8 +69,9 @@ async def _after_polling(app: App, poll_results: dict[tuple[Side, str], PollResu
     ).items():
         poll_results[Side.EMIAS, kind].error = error
     await link_waiting(app)
-    if await RepeatedSentences(app.context, app.database).review(waits=False):
-        app.wakeup.notify("deliver.gosuslugi")
+    if RESULT in polled:
+        with suppress(MedmostError):  # `check` reports a count that fails
+            await count_unreported(app)
     await apply_end_dates(app.context, app.database)
     await TrialMonitor(app.engine, app.config.gate).check()
 

@@ -32,7 +32,9 @@ from medmost.operations.rights import Right
 from medmost.store.records import audit_findings
 
 CRITICAL, SERIOUS, MINOR = SEVERITIES = ("critical", "serious", "minor")
-SENTENCE: Final = "sentence"
+REVIEW, REVIEW_SHOWN = REVIEWS = ("review", "review_shown")
+"""The causes of records in doubt. The doubt itself is a value, so it is only in a keyed hash, the detail."""
+UNREPORTED: Final = "unreported"
 FINDING: Final = audit_findings.CAUSE
 
 
@@ -93,6 +95,13 @@ _REMOVE: Final = Label("Have the duplicate deleted in its system, then check aga
 _AUTOMATIC: Final = Label(
     "The copy is withdrawn automatically. Check for a pause, a safety stop or an outage. "
     "At the stage observe, nothing is withdrawn. In a trial, staff must remove the records that they entered."
+)
+_REVIEW: Final = Label(
+    "An operator or a shift lead reads each record under “Reviews”, and releases or withholds it."
+)
+_NO_REPORT: Final = Label(
+    "A report can restrict its values. If the laboratory never issues reports for these values, add "
+    "“fhir: {standalone_observations: true}” to the system file."
 )
 _REPLY: Final = Label("Check the record with the clinic and reply to the citizen.")
 _CLINIC: Final = Label("Ask the clinic to correct the record. The task then closes automatically.")
@@ -199,17 +208,14 @@ CAUSES: Final = {
         Party.CONSENT_OFFICER,
         SERIOUS,
     ),
-    SENTENCE: Cause(
-        Label("a repeated sentence mentions HIV"),
+    REVIEW_SHOWN: Cause(Label("records with a copy await a review"), "", _REVIEW, severity=CRITICAL),
+    REVIEW: Cause(Label("records await a review"), "", _REVIEW, severity=SERIOUS),
+    UNREPORTED: Cause(
+        Label("laboratory values have had no report for over a day"),
         "",
-        Label(
-            "New results with this sentence wait, and their existing copies stay. If it is a standard text "
-            "that says nothing about the patient, add it to legal.standard_sentences and restart medmost to "
-            "release them. If it reveals a test, even a negative one, confirm that with the button or with "
-            "“medmost tasks ID --reveals-test”. The copies are then withdrawn."
-        ),
-        severity=CRITICAL,
-        command="tasks --reveals-test",
+        _NO_REPORT,
+        Party.SHIFT_LEAD,
+        SERIOUS,
     ),
     "labels": Cause(
         Label("new records are waiting, because labels cannot be read"),
@@ -631,22 +637,6 @@ SHARED_NUMBER_ADVICE: Final = Label(
     "mother's policy. Have the clinic enter each person's own number, or merge the cards if they describe "
     "one person. Then check again, and have a consent officer resume the suspended link."
 )
-_RESOURCE_ADVICE: Final = {
-    "no_order": Label(
-        "An order can restrict its results. Have the clinic let medmost read and search ServiceRequest. If "
-        "it never restricts orders, add “fhir: {unavailable: [ServiceRequest]}” to the system file instead. "
-        "The records are then sent automatically."
-    ),
-    "no_encounter": Label(
-        "An Encounter can restrict its records. Have the clinic let medmost read and search Encounter. If "
-        "it never restricts Encounters, add “fhir: {unavailable: [Encounter]}” to the system file instead. "
-        "The records are then sent automatically."
-    ),
-    "no_report": Label(
-        "A report can restrict its values. If the laboratory never issues reports for these values, add "
-        "“fhir: {standalone_observations: true}” to the system file."
-    ),
-}
 REMD_ADVICE: Final = {
     error_table.DICTIONARY: Label(
         "An administrator loads the dictionary that the response names with “medmost dictionaries load”. The "
@@ -694,12 +684,14 @@ def advice_for(task: Task, lang: Lang) -> list[str]:
     if is_other_zone(task.detail):
         return [OTHER_ZONE_ADVICE.text(lang)]
     if awaits_resource(task.cause, task.detail):
-        return [_RESOURCE_ADVICE[task.detail.rpartition(" ")[2]].text(lang)]
+        return [_NO_REPORT.text(lang)]
     if is_shared_number(task.cause, task.kind):
         return [SHARED_NUMBER_ADVICE.text(lang)]
     if code := administrator_rejection(task.cause, task.detail):
         own = [CAUSE_ADVICE[lang][task.cause]] if task.cause == "correction_held" else []
         return [REMD_ADVICE[code].text(lang), *own]
+    if task.cause in REVIEWS:
+        return list(filter(None, [_REVIEW.text(lang), task.description.get(lang)]))
     advice = list(dict.fromkeys(CAUSE_ADVICE[lang][cause] for cause in task.causes))
     if "link" in task.causes and task.detail in ("", Suspension.OTHER_PERSON):
         advice.append(_OTHER_HOLDER_ADVICE.text(lang))
@@ -723,8 +715,8 @@ def is_shared_number(cause: str, kind: str) -> bool:
 
 
 def awaits_resource(cause: str, detail: str) -> bool:
-    """Return whether records wait for a FHIR resource that may restrict them. They need no correction."""
-    return cause == "invalid" and detail.rpartition(" ")[2] in _RESOURCE_ADVICE
+    """Return whether records wait for a FHIR report that may restrict them. They need no correction."""
+    return cause == "invalid" and detail.endswith(" no_report")
 
 
 def is_group_visit(detail: str) -> bool:

@@ -7,9 +7,9 @@ import typer
 
 from medmost.domain.values.pair_ids import format_pair_id
 from medmost.features.daily_work.tasks.causes import CAUSE_LABELS, PARTY_LABELS, SEVERITY_LABELS, advice_for
-from medmost.features.daily_work.tasks.schemas import ConfirmSentence, ListTasks, ShowTask, Task, TaskDetails
+from medmost.features.daily_work.tasks.schemas import ListTasks, ShowTask, Task, TaskDetails
 from medmost.i18n.field_errors import invalid_reason
-from medmost.terminal.execute import run_and_confirm, run_and_print
+from medmost.terminal.execute import run_and_print
 from medmost.terminal.formatting import at, table, translate
 from medmost.terminal.options import Config, Json, Values
 from medmost.terminal.output import lang, out
@@ -23,20 +23,12 @@ def tasks(
     *,
     after: Annotated[int | None, typer.Option(min=0, help="continue after this record")] = None,
     values: Values = False,
-    reveals_test: Annotated[
-        bool,
-        typer.Option(
-            "--reveals-test", help="confirm that the task's sentence reveals a test, and withdraw its copies"
-        ),
-    ] = False,
 ) -> None:
     """List the tasks, most harmful to citizens first.
 
     Exit with 1 if the list has an open task.
     """
-    if reveals_test:
-        run_and_confirm(config, ConfirmSentence(task or ""), json)
-    elif task is None:
+    if task is None:
         run_and_print(config, ListTasks(), json, print_tasks)
     else:
         run_and_print(

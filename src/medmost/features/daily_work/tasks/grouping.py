@@ -22,6 +22,8 @@ from medmost.features.daily_work.tasks.causes import (
     FLAGGED,
     FORMER_DOCTOR,
     MINOR,
+    REVIEW,
+    REVIEWS,
     SERIOUS,
     SEVERITIES,
     Party,
@@ -68,7 +70,7 @@ _ACROSS_KINDS: Final = {
     "account": "account",
     "defaults": "defaults",
 }
-_WITH_SEVERAL_CAUSES: Final = (Party.CLINIC, Party.PORTAL, "report")
+_WITH_SEVERAL_CAUSES: Final = (Party.CLINIC, Party.PORTAL, "report", REVIEW)
 _ORDER: Final = {cause: position for position, cause in enumerate(CAUSES)}
 
 
@@ -210,6 +212,8 @@ def _key(group: Group, party: Party) -> Problem:
         return Problem(party.value, "", group.clinic if party is Party.CLINIC else "")
     if group.problem.cause in PER_CLINIC:
         return group.problem._replace(detail=group.clinic)
+    if group.problem.cause in REVIEWS:
+        return Problem(REVIEW, "", group.problem.detail)
     if group.problem in _IDENTITY_STEPS:
         return IDENTITY_REVIEW
     if is_other_zone(group.problem.detail):

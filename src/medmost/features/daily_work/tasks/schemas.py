@@ -260,13 +260,6 @@ class AcceptRecords(WriteOperation[int]):
     count: int = 0
 
 
-@operation("tasks.confirm", Right.WORK)
-class ConfirmSentence(WriteOperation[dict[str, str]]):
-    """Confirm that the repeated sentence of a task reveals a test, and withdraw the copies that have it"""
-
-    task: Short
-
-
 @operation("tasks.reopen", Right.WORK)
 class ReopenRecord(WriteOperation[None]):
     """Return an accepted record to its task"""

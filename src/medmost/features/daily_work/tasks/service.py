@@ -10,6 +10,7 @@ from medmost.auth import store as accounts
 from medmost.auth.roles import Role
 from medmost.domain.errors import Fatal
 from medmost.domain.reasons import MOVED_BOOKING, UNSEEN_NOTE
+from medmost.domain.results.doubts import DoubtCause
 from medmost.domain.values.moscow_time import start_of_day
 from medmost.features.citizens.links.evidence import differing_attributes
 from medmost.features.common.clinic_names import clinic_names
@@ -19,7 +20,8 @@ from medmost.features.daily_work.tasks.causes import (
     DISMISSIBLE,
     FLAGGED,
     FORMER_DOCTOR,
-    SENTENCE,
+    REVIEW,
+    UNREPORTED,
     can_work_on,
 )
 from medmost.features.daily_work.tasks.grouping import TaskFilter, TaskGroups
@@ -29,7 +31,6 @@ from medmost.features.daily_work.tasks.schemas import (
     URGENT_WAIT_DAYS,
     AcceptedRecord,
     AcceptRecords,
-    ConfirmSentence,
     ListAccepted,
     ListTaskRefs,
     ListTasks,
@@ -49,25 +50,27 @@ from medmost.features.daily_work.tasks.store import Problem, Selection
 from medmost.features.records.pairs.display import visibility_rule
 from medmost.features.records.pairs.error_texts import move_text
 from medmost.features.records.pairs.service import pair_line, pair_lines
+from medmost.features.records.reviews.choices import DOUBT_LABELS, advice
 from medmost.i18n.formatting import at
 from medmost.i18n.labels import Label
 from medmost.i18n.names import Lang
 from medmost.logging import mask
-from medmost.operations.effects import Effect, Loss
+from medmost.operations.effects import Effect
 from medmost.operations.rights import Right
-from medmost.operations.viewer import VIEWER, viewer_may
+from medmost.operations.viewer import VIEWER
+from medmost.store import settings
 from medmost.store.controls import drift, held_changes, hold_scopes, safety_stops, task_notes
 from medmost.store.controls.safety_stops import SafetyStopRow
 from medmost.store.controls.task_items import ACCEPTED
 from medmost.store.history import journal
 from medmost.store.records import outdated_copies, pairs
 from medmost.store.records.consents import links
-from medmost.store.records.indexes import causes, sentences
+from medmost.store.records.indexes import causes, reviews
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction, lock_exclusive
 from medmost.sync.commit import finish
-from medmost.sync.engine.repeated_sentences import RepeatedSentences, text_and_clinic
 from medmost.sync.identity import releases
+from medmost.sync.pairs.results.reviews import task_of
 from medmost.sync.pairs.results.specimen_notes import hidden_note_digests
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.translation import Message
@@ -367,34 +370,6 @@ async def accept_records(app: App, request: AcceptRecords) -> int:
     return await app.database.write(write)
 
 
-def sentence_effect(tx: Transaction, app: App, request: ConfirmSentence) -> Effect:
-    task = _get_task(tx, app, request.task)
-    if task.key.cause != SENTENCE:
-        raise Fatal("MM-TASK-INPUT", _("this task is not about a repeated sentence"))
-    text = _("Every result with this sentence is withdrawn from Gosuslugi. This cannot be undone.")
-    return Effect((task.key.detail,), losses=(Loss("copies", text),))
-
-
-async def confirm_sentence(app: App, request: ConfirmSentence) -> dict[str, str]:
-    """Record that a repeated sentence reveals a test, and plan the withdrawal of the copies that have it.
-
-    Raises:
-        Fatal: MM-TASK-INPUT if the task has another cause.
-    """
-
-    def write(tx: Transaction) -> None:
-        effect = sentence_effect(tx, app, request)
-        request.confirm(effect)
-        (sentence,) = effect.targets
-        sentences.confirm(tx, sentence, app.context.clock.now())
-        append_journal_entry(tx, app, {"act": "task.confirm", "actor": request.actor, "id": request.task})
-
-    await app.database.write(write)
-    if not app.engine.running:  # a service does this in the background
-        await RepeatedSentences(app.context, app.database).review()
-    return {"reveals_test": request.task}
-
-
 async def reopen_record(app: App, request: ReopenRecord) -> None:
     """End the acceptance of a record, if it has one."""
 
@@ -459,21 +434,29 @@ def _describe(
             lang: titles.title(app, task, names, lang, others=keys, held_clinics=held_clinics)
             for lang in _LANGUAGES
         }
-        if task.key.cause == SENTENCE:
-            suffix = _sentence_and_clinic(tx, app, task.key.detail)
-            summary.title = {lang: title + suffix for lang, title in summary.title.items()}
         summary.description = {lang: titles.description(app, task, lang) for lang in _LANGUAGES}
+        if task.key.cause == REVIEW:
+            _describe_review(tx, app, summary, task.key.detail)
+        elif task.key.cause == UNREPORTED:
+            summary.count = int(settings.setting(tx, settings.UNREPORTED) or 0)
         described.append(summary)
     return described
 
 
-def _sentence_and_clinic(tx: Transaction, app: App, id_: str) -> str:
-    """Return the end of a task's title. The sentence may be a finding, so a role needs access to values."""
-    text, clinic = text_and_clinic(tx, app.context, id_)
+def _describe_review(tx: Transaction, app: App, task: Task, key: str) -> None:
+    """Add the clinic. The doubt says something about the patients, so a role needs access to values."""
+    clinic = reviews.clinic_of(tx, key)
+    name = clinic_names(tx, app, [clinic]).get(clinic, clinic)
     viewer = VIEWER.get()
-    is_command = viewer is None or not viewer.rights
-    quoted = f": «{text}»" if text and (is_command or viewer_may(Right.VALUES)) else ""
-    return quoted + (f" · {clinic_names(tx, app, [clinic]).get(clinic, clinic)}" if clinic else "")
+    may_know = viewer is not None and (
+        not viewer.rights or Right.VALUES in viewer.rights
+    )  # or it is a command
+    doubts = [cause for cause in DoubtCause if may_know and task_of(app.context, clinic, cause) == key]
+    task.detail = key
+    for lang in _LANGUAGES:
+        parts = (task.title[lang], *(DOUBT_LABELS[lang][cause] for cause in doubts), name)
+        task.title[lang] = " · ".join(filter(None, parts))
+        task.description[lang] = " ".join(advice(cause, lang) for cause in doubts)
 
 
 def _held_clinics(tx: Transaction, task: TaskGroups, stops: Iterable[SafetyStopRow]) -> list[str]:

@@ -10,13 +10,20 @@ from typing import Any, Final, NamedTuple
 from medmost.domain.patients.insurance import DIFFERENCES
 from medmost.domain.record import Side
 from medmost.domain.wait_reasons import WaitReason
-from medmost.features.daily_work.tasks.causes import CAUSES, CRITICAL, SENTENCE, SEVERITIES
+from medmost.features.daily_work.tasks.causes import (
+    CAUSES,
+    CRITICAL,
+    REVIEW,
+    REVIEW_SHOWN,
+    SEVERITIES,
+    UNREPORTED,
+)
+from medmost.store import settings
 from medmost.store.channels.documents import OVERDUE_AFTER_SECONDS
 from medmost.store.controls.task_items import ACCEPTED
 from medmost.store.controls.task_notes import ItemKey
 from medmost.store.controls.trials import PATIENCE_SETTING
 from medmost.store.records import audit_findings
-from medmost.store.records.indexes import sentences
 from medmost.store.records.outbox.deliveries import AWAITS_ACCOUNT, AWAITS_PAPER, IS_FAILED
 from medmost.store.transaction import Transaction, query_in
 
@@ -79,8 +86,15 @@ _SOURCES: Final = {
         f"COALESCE(closed_at + {_PATIENCE}, opened_at)",  # a sample has no `closed_at`, and is due at once
         pair=_NO_PAIR,
     ),
-    # A list of its records would show which patients have had the test.
-    SENTENCE: _Source(sentences.UNDECIDED, "found_at", "sentence", "'result'", _NO_PAIR),
+    # A list of its records would show which patients may have had an HIV test.
+    REVIEW: _Source("record_review WHERE state = 'open'", "since", "task", pair=_NO_PAIR),
+    REVIEW_SHOWN: _Source("record_review WHERE state = 'shown'", "since", "task", pair=_NO_PAIR),
+    UNREPORTED: _Source(
+        f"setting WHERE name = '{settings.UNREPORTED}' AND value != '0'",
+        "CAST(NULL AS FLOAT)",
+        kind="'result'",
+        pair=_NO_PAIR,
+    ),
     "brake": _Source("brake WHERE released_at IS NULL", "opened_at", "code", pair=_NO_PAIR),
     "drift": _Source(f"{_HOLDS} AND hides_labels = 0", "found_at", "field", pair=_NO_PAIR),
     "labels": _Source(f"{_HOLDS} AND hides_labels = 1", "found_at", "field", pair=_NO_PAIR),

@@ -15,7 +15,8 @@ from medmost.features.daily_work.tasks.causes import (
     LOSS_LABELS,
     OTHER_ZONE_TITLE,
     PARTY_LABELS,
-    SENTENCE,
+    REVIEW,
+    REVIEWS,
     Party,
     administrator_rejection,
     awaits_resource,
@@ -81,7 +82,7 @@ def _distinctions(app: App, key: Problem, others: Iterable[Problem], lang: Lang)
     details = []
     if key.kind and any(other.kind != key.kind for other in namesakes):
         details.append(kind_title(app, key.kind)[lang])
-    if key.cause != SENTENCE and any(other.kind == key.kind for other in namesakes):
+    if key.cause != REVIEW and any(other.kind == key.kind for other in namesakes):
         is_field_error = key.cause == "invalid" and key.detail
         details.append(system_name(key.detail.partition(" ")[0], lang) if is_field_error else key.detail)
     return list(filter(None, details))
@@ -123,7 +124,7 @@ def description(app: App, task: TaskGroups, lang: Lang) -> str:
 def _detail(app: App, problem: Problem, lang: Lang) -> str:
     if not problem.detail or problem.cause == "brake":
         return problem.detail
-    if problem.cause == SENTENCE:
+    if problem.cause in REVIEWS:
         return ""
     if problem.cause == "went_back":
         return LOSS_LABELS[lang][problem.detail]

@@ -25,7 +25,7 @@ from medmost.features.daily_work.tasks.causes import (
     CAUSES,
     LETTER_REQUESTS,
     PARTY_LABELS,
-    SENTENCE,
+    REVIEWS,
     SEVERITY_LABELS,
     Party,
     advice_for,
@@ -38,7 +38,6 @@ from medmost.features.daily_work.tasks.schemas import (
     MAX_NOTE_LENGTH,
     URGENT_WAIT_DAYS,
     AcceptRecords,
-    ConfirmSentence,
     ListTasks,
     Recipient,
     ReopenRecord,
@@ -201,7 +200,7 @@ async def _task_page(
         safety_stops=await _safety_stops(ports, details.safety_stops),
         reasons=REASONS,
         can_own=can_work_on(current_user(request).role, task.parties),
-        sentence_effect=await ports.effect(ConfirmSentence(id_)) if task.cause == SENTENCE else None,
+        review_page=f"/reviews?task={task.detail}" if task.cause in REVIEWS else "",
         approver=Party.SHIFT_LEAD,
         filters=filters,
         clinics=[clinic for clinic in clinics if clinic.oid in details.clinics],
@@ -303,17 +302,6 @@ async def write_letter(request: WebRequest, ports: Ports, task: FromPath[str]) -
     confirmation = said(operation, "letter_written")
     address = task_address(_filters(request) | {"task": saved.id}, said=confirmation, letter=recipient)
     return Redirect(address, status_code=303)
-
-
-@post("/tasks/{task:str}/confirm", include_in_schema=False, opt=WORK, status_code=200)
-async def confirm_sentence(
-    request: WebRequest, ports: Ports, task: FromPath[str]
-) -> Response[str] | Redirect:
-    try:
-        await ports.run(ConfirmSentence(task))
-    except Fatal as error:
-        return await _task_page(request, ports, task, error)
-    return Redirect(task_address({"task": task}, said="sentence_confirmed"), status_code=303)
 
 
 @post("/pairs/accept", include_in_schema=False, opt=WORK, status_code=200)

@@ -149,12 +149,16 @@ def _show_disclosed(response: DisclosedDocuments) -> None:
     if not response.rows:
         out.print(_("No matching documents"))
         return
-    reasons = {"test": _("a withheld test"), "note": _("a note on a shared specimen")}
+    reasons = {
+        "test": _("a withheld test"),
+        "note": _("a note on a shared specimen"),
+        "undecided": _("undecided: it awaits a review"),
+    }
     output = table("ID", "РЭМД", *localized(_("Clinic|Contains")).split("|"))
     for row in response.rows:
         output.add_row(str(row.document), row.emdr_id or row.uid, row.clinic, localized(reasons[row.reason]))
     out.print(output)
-    out.print(_("Ask REMD's operator to withdraw these documents."))
+    out.print(_("Review the undecided documents. Ask REMD's operator to withdraw the others."))
 
 
 @app.command("sign")

@@ -9,6 +9,7 @@ from medmost.domain.pair import Pair
 from medmost.domain.placeholders import HELD
 from medmost.domain.reasons import RESTRICTING, reasons_of
 from medmost.domain.record import Doc, Reading, Side
+from medmost.domain.results.doubts import DoubtCause
 from medmost.domain.results.marks import RESULT
 from medmost.domain.states import DocumentState
 from medmost.domain.visibility import is_on_display
@@ -23,11 +24,13 @@ from medmost.features.federal.documents.signing_queue import fields_to_send
 from medmost.mapping.restrictions import read_copy, sentences_in
 from medmost.store.channels import documents
 from medmost.store.channels.documents import StoredDocument
-from medmost.store.records.indexes import sentences
+from medmost.store.records.indexes import reviews
+from medmost.store.records.indexes.clinics import CLINIC_FIELD
+from medmost.store.records.indexes.reviews import ReviewState
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.results.disclosures import has_hidden_note, shared_specimens
-from medmost.sync.pairs.results.kept_copies import sentence_digests, sentence_ids
+from medmost.sync.pairs.results.reviews import case_of, sentence_id, state_of
 from medmost.sync.pairs.working_set import WorkingSet
 from medmost.systems.contract import ComposesRecords
 from medmost.systems.http.limits import request_purpose
@@ -49,7 +52,6 @@ async def list_disclosed(app: App, _request: ListDisclosed) -> DisclosedDocument
     """Search every document that was sent. The clinic's FHIR server shows which results share a specimen."""
     rows = []
     after = 0
-    undecided = await app.database.read(sentences.undecided)
     while RESULT in app.context.mappings:
         page = await app.database.read(
             partial(documents.page, cipher=app.context.cipher, after=after, limit=BATCH_SIZE)
@@ -57,18 +59,19 @@ async def list_disclosed(app: App, _request: ListDisclosed) -> DisclosedDocument
         if not page:
             break
         after = page[-1].id
-        others = []
-        noted = []
-        for document in await app.database.read(partial(_open_results, context=app.context, page=page)):
-            fields = fields_to_send(app.context, RESULT, document.contents.record or {})
-            if _discloses(app.context, read_copy(app.context.mappings[RESULT].rule, fields), undecided):
-                rows.append(_line(document, "test"))
-            elif RESULT in app.context.normalized_kinds:
-                others.append(document)
-                noted += [document] if has_hidden_note(app.context, fields, None) else []
-        named = await _named_only_at_clinic(app, others, undecided)
-        rows += [_line(document, "test") for document in named]
-        noted = [document for document in noted if document not in named]
+        sent = await app.database.read(partial(_open_results, context=app.context, page=page))
+        refs = await app.database.read(partial(_withheld_refs, context=app.context, sent=sent))
+        docs = await _read(app, refs.values())
+        reasons = await app.database.read(partial(_reasons, context=app.context, sent=sent, docs=docs))
+        rows += [_line(document, reason) for document in sent if (reason := reasons.get(document.id))]
+        noted = [
+            document
+            for document in sent
+            if RESULT in app.context.normalized_kinds and not reasons.get(document.id)
+            if has_hidden_note(
+                app.context, fields_to_send(app.context, RESULT, document.contents.record or {}), None
+            )
+        ]
         rows += [_line(document, "note") for document in await _with_shared_specimen(app, noted)]
     return DisclosedDocuments(sorted(rows, key=lambda row: row.document))
 
@@ -82,36 +85,41 @@ def _open_results(tx: Transaction, context: Context, page: list[StoredDocument])
     return [document for document in sent if document.pair not in ended]
 
 
-def _discloses(context: Context, reading: Reading, undecided: set[str]) -> bool:
-    """Return whether a result is restricted by anything but repeated sentences that await a decision."""
-    ids = sentence_ids(context, sentence_digests(reading))
-    return reading.restricted and not (ids and undecided.issuperset(ids))
+def _reasons(
+    tx: Transaction, context: Context, sent: list[StoredDocument], docs: dict[str, Doc]
+) -> dict[int, DisclosureReason | None]:
+    """Return what each document discloses, by its ID. `docs` has the clinic's current results."""
+    rows = context.load_pairs(tx, {document.pair for document in sent})
+    pairs = {
+        document.id: row.pair if (row := rows.get(document.pair)) else Pair(id=0, kind=RESULT)
+        for document in sent
+    }
+    return {d.id: _reason(tx, context, d, pairs[d.id], docs.get(pairs[d.id].emias.ref or "")) for d in sent}
 
 
-async def _named_only_at_clinic(
-    app: App, sent: list[StoredDocument], undecided: set[str]
-) -> list[StoredDocument]:
-    """Return the documents whose test is withheld by a name that no copy shows, such as that of its code.
-
-    A sentence counts if it is in a document's note, and the clinic's result shows that the note is its own.
-    """
-    refs = await app.database.read(partial(_withheld_refs, context=app.context, sent=sent))
-    mapping = app.context.mappings[RESULT]
-    readings = {ref: mapping.read(Side.EMIAS, doc) for ref, doc in (await _read(app, refs.values())).items()}
-
-    def is_named(document: StoredDocument) -> bool:
-        reading = readings.get(refs.get(document.pair, ""))
-        if reading is None or not (
-            reading.is_restricted_by_name and _discloses(app.context, reading, undecided)
-        ):
-            return False
-        if reading.sentences:
-            shown = sentences_in(fields_to_send(app.context, RESULT, document.contents.record or {}))
-            return not set(reading.sentences).isdisjoint(shown)
-        copy = read_copy(mapping.rule, reading.fields)
-        return not copy.restricted or bool(copy.sentences)
-
-    return list(filter(is_named, sent))
+def _reason(
+    tx: Transaction, context: Context, document: StoredDocument, pair: Pair, doc: Doc | None
+) -> DisclosureReason | None:
+    """Return what a document discloses. Only `doc` has the names of its codes and orders."""
+    mapping = context.mappings[RESULT]
+    fields = fields_to_send(context, RESULT, document.contents.record or {})
+    copy = read_copy(mapping.rule, fields)
+    source = mapping.read(Side.EMIAS, doc) if doc else Reading({})
+    if copy.restricted or (
+        source.is_restricted_by_name and not read_copy(mapping.rule, source.fields).restricted
+    ):
+        return "test"
+    shown = sentences_in(fields)
+    doubts = [*copy.doubts, *(d for d in source.doubts if d.cause is DoubtCause.ORDER or d.subject in shown)]
+    ids = [sentence_id(context, str(fields.get(CLINIC_FIELD) or ""), doubt.subject) for doubt in doubts]
+    decided = reviews.sentence_decisions(tx, ids)
+    if all(map(decided.get, ids)):
+        return None
+    case = case_of(tx, context, pair)
+    if case is not None and not set(case.doubts).issuperset(doubts):
+        return "test"  # the clinic has removed the sentence, so no review can release it
+    state = state_of(tx, context, pair)
+    return None if state is ReviewState.RELEASED else "test" if state is ReviewState.WITHHELD else "undecided"
 
 
 def _withheld_refs(tx: Transaction, context: Context, sent: list[StoredDocument]) -> dict[int, str]:
@@ -123,7 +131,7 @@ def _withheld_refs(tx: Transaction, context: Context, sent: list[StoredDocument]
 
 def _may_be_withheld(context: Context, pair: Pair) -> bool:
     doc = pair.emias.doc
-    return doc is None or context.mappings[RESULT].read(Side.EMIAS, doc).restricted
+    return doc is None or bool(context.mappings[RESULT].read(Side.EMIAS, doc).strictness)
 
 
 async def _read(app: App, refs: Collection[str]) -> dict[str, Doc]:
@@ -141,7 +149,7 @@ async def _with_shared_specimen(app: App, noted: list[StoredDocument]) -> list[S
     candidates = await app.database.read(partial(_candidates, context=app.context, noted=noted))
     docs = await _read(app, {ref for entry in candidates for ref in (entry.ref, *entry.other_refs) if ref})
     read = partial(app.context.mappings[RESULT].read, Side.EMIAS)
-    withheld = {ref for ref, doc in docs.items() if read(doc).restricted}
+    withheld = {ref for ref, doc in docs.items() if read(doc).strictness}
     found = []
     for entry in candidates:
         others = [ref for ref in entry.other_refs if ref in withheld or ref in entry.withheld_refs]

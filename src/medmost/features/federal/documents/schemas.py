@@ -271,7 +271,7 @@ class CheckDocuments(Request[DocumentCheck]):
         return int(bool(response.lacking or response.violating or response.package_errors))
 
 
-DisclosureReason = Literal["test", "note"]
+DisclosureReason = Literal["test", "note", "undecided"]
 
 
 class DisclosedDocument(Struct, kw_only=True):

@@ -42,7 +42,6 @@ from medmost.sync.pairs.context import Context, MappedObservation
 from medmost.sync.pairs.patients.patient_cards import is_on_unknown_card
 from medmost.sync.pairs.planning import plan_pair
 from medmost.sync.pairs.replan import update_owner
-from medmost.sync.pairs.results.kept_copies import sentence_digests
 from medmost.sync.pairs.results.rewording import is_rewording, summary_of_read
 from medmost.sync.pairs.working_set import WorkingSet
 from medmost.systems.contract import System
@@ -283,9 +282,10 @@ def _classify(work: WorkingSet, copy: MappedObservation, source: MappedObservati
             summary_of_read(work.context, pair, record, is_reworded=is_reworded) if record.reading else None
         )
         apply_summary(pair.side(record.observation.side), record.observation, record.reading, summary)
-    if row is not None and source is not None and pair.result.keeps_copy:
-        is_same = source.reading is not None and sentence_digests(source.reading) == pair.result.sentences
-        pair.result.keeps_copy = is_same and source.observation.version == row.pair.emias.version
+    if row is not None and source is not None:  # a doubt about the stored version withdraws nothing
+        may_stay = pair.emias.is_doubted and source.observation.version == row.pair.emias.version
+        is_true = pair.result.keeps_copy or (row.state == PairState.IN_SYNC and not pair.emias.was_withheld)
+        pair.result.keeps_copy = may_stay and is_true
     owner = None if source is None else source.patient_index
     if (
         was_synchronized(pair)

@@ -25,7 +25,7 @@ from medmost.domain.wait_reasons import (
 from medmost.features.reconciliation.audit.schemas import MISSING_AT, UNSENT
 from medmost.store.records import conflicts, pair_queries, pairs
 from medmost.store.records import refs as record_refs
-from medmost.store.records.indexes import causes, gaps
+from medmost.store.records.indexes import causes, gaps, reviews
 from medmost.store.records.outbox import deliveries
 from medmost.store.records.patients import patients
 from medmost.store.transaction import Transaction
@@ -108,6 +108,7 @@ def _load_pairs(tx: Transaction, ids: Sequence[int]) -> dict[int, KnownPair]:
     known_pairs: dict[int, KnownPair] = {}
     open_conflicts = conflicts.query_open(tx, ids)()
     listed = causes.of_pairs(tx, ids)
+    in_review = reviews.with_copies(tx, ids)  # such a copy lacks the doubted sentences
     gap_fields = gaps.fields_of(tx, ids)
     wait_reasons: dict[int, set[str]] = {}
     for (pair, _), delivery in deliveries.of_pairs(tx, ids).items():
@@ -115,7 +116,7 @@ def _load_pairs(tx: Transaction, ids: Sequence[int]) -> dict[int, KnownPair]:
     for id_, state, g_ref, e_ref, g_version, e_version, *presences in pair_queries.versions(tx, ids):
         known_pairs[id_] = KnownPair(
             pair=id_,
-            state=state,
+            state=PairState.WITHHELD if id_ in in_review and state == PairState.IN_SYNC else state,
             refs={Side.GOSUSLUGI: g_ref, Side.EMIAS: e_ref},
             versions={Side.GOSUSLUGI: g_version, Side.EMIAS: e_version},
             conflicts=frozenset(open_conflicts.get(id_, {})),

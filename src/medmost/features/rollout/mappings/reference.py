@@ -82,6 +82,7 @@ MEANINGS: dict[tuple[str, str], Message] = {
     ),
     ("KindRule", "expires"): _("The time field after which medmost purges the record from its database"),
     ("KindRule", "moved_from"): _("The field that refers to the record that this one replaces"),
+    ("KindRule", "in_person_services"): _("Additions to `legal.in_person_services`"),
     ("KindRule", "standard_sentences"): _("Additions to `legal.standard_sentences`"),
     ("KindRule", "moved_to"): _("The field that refers to the record that replaces this one"),
     ("KindRule", "on_refused"): _(

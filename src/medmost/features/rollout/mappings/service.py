@@ -79,7 +79,10 @@ async def diff_mappings(app: App, request: DiffMappings, progress: Progress) -> 
         return waiting + changes
     other = load_mappings(_kinds_of(Path(request.other)))
     other = with_in_person_services(
-        other, app.amended_mappings.in_person_codes, app.config.legal.standard_sentences
+        other,
+        app.amended_mappings.in_person_codes,
+        app.config.legal.standard_sentences,
+        app.config.legal.in_person_services,
     )
     return await _compare_with_active(app, other, progress)
 

@@ -30,7 +30,7 @@ from medmost.systems.adapter.system import DeclarativeSystem
 from medmost.systems.channels import FederalRouter
 from medmost.systems.contract import Health, MayHideDeletes, Page, System, complete_record
 from medmost.systems.error_mapping import root_cause
-from medmost.systems.fhir.graph import ENCOUNTER, ORDER
+from medmost.systems.fhir.graph import ENCOUNTER, EPISODE, ORDER
 from medmost.systems.fhir.system import FhirSystem
 from medmost.translation import Message
 from medmost.translation import gettext as _
@@ -132,6 +132,7 @@ async def _check_system(
         await _check_standalone(findings, system)
     if isinstance(system, FhirSystem) and mappings.keys() & {"result", "vaccination"}:
         await _check_scope(findings, system, ENCOUNTER)
+        await _check_scope(findings, system, EPISODE)
     if subscribe is not None:
         await _check_webhooks(findings, system, subscribe)
     if limits:
@@ -176,7 +177,7 @@ async def _check_scope(findings: FindingsBuilder, system: FhirSystem, type_: str
     message = _(t"{type_} cannot be read, so the records that refer to one wait")
     advice = _(
         t"grant medmost the scope system/{type_}.rs; if the clinic never restricts this type, add “fhir: "
-        t"{{unavailable: [{type_}]}}” to the system file instead"
+        t"{{unavailable: [{type_}]}}” to the system file instead, and its labels are ignored"
     )
     try:
         if await system.refuses(type_):

@@ -5,6 +5,7 @@ from collections.abc import Iterator
 from functools import partial
 
 from medmost.app import App
+from medmost.auth.roles import RIGHTS, Right, Role
 from medmost.auth.store import list_accounts
 from medmost.config import Config
 from medmost.config.file_changes import changed_files
@@ -80,6 +81,7 @@ async def _check_systems(app: App, progress: Progress) -> CheckedSystems:
     report.findings += check_client_certificates(app.config)
     report.findings += await check_sign_in(app)
     report.findings += await app.database.read(_locked_accounts)
+    report.findings += await app.database.read(partial(_missing_reviewer, app=app))
     report.findings += await app.database.read(_stalled_routes)
     report.findings += await app.database.read(partial(_lost_webhooks, now=app.context.clock.now()))
     report.findings += await check_broker(app.config)
@@ -121,6 +123,16 @@ def _locked_accounts(tx: Transaction) -> list[CheckFinding]:
     message = _(t"accounts that are locked, because only a clerk can be limited to a clinic: {names}")
     todo = _("run medmost user role NAME ROLE --organization all, or make the user a clerk")
     return [general_finding("MM-USER-CLINIC", message, "warning", todo)] if names else []
+
+
+def _missing_reviewer(tx: Transaction, app: App) -> list[CheckFinding]:
+    roles = {Role(user.role) for user in list_accounts(tx) if user.is_active}
+    if app.context.mappings.keys().isdisjoint(("result", "vaccination")) or any(
+        Right.VALUES in RIGHTS[role] for role in roles
+    ):
+        return []
+    message = _("no active user can review the records that a doubt holds")
+    return [general_finding("MM-CHECK-REVIEWER", message, "warning", _("add an operator or a shift lead"))]
 
 
 def _stalled_routes(tx: Transaction) -> list[CheckFinding]:

@@ -13,9 +13,30 @@ ALTER TABLE upcoming_appointment ADD COLUMN absent_since FLOAT;
 CREATE INDEX upcoming_appointment_schedule ON upcoming_appointment (schedule_index);
 CREATE INDEX upcoming_appointment_absent ON upcoming_appointment (pair) WHERE absent_since is not null
 """
+REVIEWS = """
+CREATE TABLE record_review (pair INTEGER NOT NULL, kind VARCHAR NOT NULL, state VARCHAR NOT NULL,
+    clinic VARCHAR NOT NULL, task VARCHAR NOT NULL, awaits_read INTEGER NOT NULL, since FLOAT NOT NULL,
+    PRIMARY KEY (pair));
+CREATE INDEX record_review_state ON record_review (state, pair);
+CREATE INDEX record_review_task ON record_review (task, state, pair);
+CREATE INDEX record_review_clinic ON record_review (clinic);
+CREATE INDEX record_review_unread ON record_review (kind, pair) WHERE awaits_read = 1;
+CREATE TABLE sentence_decision (sentence VARCHAR NOT NULL, is_standard INTEGER NOT NULL,
+    PRIMARY KEY (sentence));
+INSERT INTO sentence_decision SELECT sentence, 0 FROM repeated_sentence WHERE confirmed_at IS NOT NULL;
+DROP TABLE repeated_sentence;
+DROP TABLE result_sentence;
+UPDATE pair_cause SET detail = replace(replace(detail, ' no_order', ' item'), ' no_encounter', ' item')
+    WHERE cause IN ('invalid', 'correction_held');
+DELETE FROM setting WHERE name IN ('results.review', 'upgrade.episodes');
+INSERT INTO setting (name, value) SELECT 'results.review', '{}'
+    WHERE EXISTS (SELECT 1 FROM pair WHERE kind = 'result')
+"""
+"""The stored results are scanned for doubts, and verified for the labels of their stays and episodes."""
 
 
 def upgrade() -> None:
+    execute_all(REVIEWS)
     op.execute("CREATE INDEX delivery_awaits_final ON delivery (pair) WHERE reason = 'final'")
     op.execute("ALTER TABLE delivery ADD COLUMN digest VARCHAR DEFAULT '' NOT NULL")
     op.execute("ALTER TABLE delivery ADD COLUMN changed_at FLOAT DEFAULT '0' NOT NULL")

@@ -3,6 +3,7 @@
 from collections.abc import Iterator, Sequence
 
 from medmost.domain.pair import Pair
+from medmost.domain.reasons import is_restricted
 from medmost.domain.record import UNKNOWN_PARENT
 from medmost.store.filters import NO_FILTER, RecordFilter
 from medmost.store.transaction import Transaction, query_in
@@ -10,7 +11,7 @@ from medmost.store.transaction import Transaction, query_in
 
 def entries_of(pair: Pair) -> tuple[tuple[str, str], ...]:
     """Return each field with a gap, and the key of the unknown parent or "" for any other gap."""
-    is_unsent = pair.closed or pair.emias.restricted or pair.first_copy.awaits_clinic
+    is_unsent = pair.closed or is_restricted(pair) or pair.first_copy.awaits_clinic
     if not (pair.gosuslugi.gaps or pair.emias.gaps) or is_unsent:
         return ()
     parents = {

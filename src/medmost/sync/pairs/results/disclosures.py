@@ -3,6 +3,7 @@
 from typing import Final
 
 from medmost.domain.pair import Pair
+from medmost.domain.reasons import is_restricted
 from medmost.domain.record import Doc, Fields, Side
 from medmost.domain.results.hiv_names import names_hiv
 from medmost.domain.results.marks import NOTE_NOT_SHOWN, RESULT, paragraphs_of, specimen_notes_in
@@ -19,16 +20,16 @@ ANY_SPECIMEN: Final = "*"
 
 
 def restrict_by_name(context: Context, pair: Pair) -> bool:
-    """Restrict a stored result that names an HIV test. Return whether the pair needs a new plan."""
+    """Restrict or doubt a stored result that names an HIV test. Return whether the pair needs a new plan."""
     source = pair.emias
-    if pair.kind != RESULT or source.restricted or not source.has_doc:
+    if pair.kind != RESULT or source.strictness or not source.has_doc:
         return False
     mapping = context.mappings[RESULT]
     doc = source.doc or {}
     if source.current and not names_hiv([*names_of_tests(source.current, doc), *texts_of(source.current)]):
         return False  # most results, which need not be mapped again
-    source.restricted = mapping.read(Side.EMIAS, doc).is_restricted_by_name
-    return source.restricted
+    source.set_strictness(mapping.read(Side.EMIAS, doc).strictness)
+    return bool(source.strictness)
 
 
 def lacks_order_names(context: Context, pair: Pair) -> bool:
@@ -85,7 +86,7 @@ def discloses_note(work: WorkingSet, row: PairRow, copy: Doc) -> bool:
     fields = work.context.mappings[RESULT].read(Side.GOSUSLUGI, copy).fields
     if not has_hidden_note(work.context, fields, pair.emias.current):
         return False
-    return any(other.pair.emias.restricted for other in results_of_same_specimen(work, row))
+    return any(is_restricted(other.pair) for other in results_of_same_specimen(work, row))
 
 
 def results_of_same_specimen(work: WorkingSet, row: PairRow) -> list[PairRow]:

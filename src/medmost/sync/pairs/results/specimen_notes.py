@@ -6,6 +6,7 @@ from msgspec.structs import replace
 
 from medmost.domain.kinds import Kind
 from medmost.domain.pair import Pair
+from medmost.domain.reasons import is_restricted
 from medmost.domain.record import Observation, Side, Summary
 from medmost.domain.results.corrections import keeps_wording
 from medmost.domain.results.findings import has_new_hidden_note
@@ -41,7 +42,7 @@ def hidden_note_digests(context: Context, pair: Pair) -> list[bytes]:
 def end_unseen_note(pair: Pair, kind: Kind) -> None:
     """Remove a result from its task if the citizen no longer has its findings."""
     if pair.result.has_unseen_note:
-        is_ended = pair.emias.restricted or is_cancelled(kind, pair.emias)
+        is_ended = (is_restricted(pair) and not pair.result.keeps_copy) or is_cancelled(kind, pair.emias)
         pair.result.has_unseen_note = _is_published(pair) and not is_ended
 
 
@@ -61,7 +62,7 @@ def needs_new_file(work: WorkingSet, row: PairRow) -> bool:
     """Return whether a result should be shown, but its document has a note about a withheld test."""
     pair = row.pair
     source = pair.emias
-    if not _is_document(work.context, pair) or source.restricted or source.current is None:
+    if not _is_document(work.context, pair) or is_restricted(pair) or source.current is None:
         return False
     return (
         has_hidden_note(work.context, pair.gosuslugi.current, source.current)
@@ -72,7 +73,7 @@ def needs_new_file(work: WorkingSet, row: PairRow) -> bool:
 
 def newly_unserved(work: WorkingSet, row: PairRow) -> list[PairRow]:
     """Return the results whose documents are no longer served because this result is withheld."""
-    if not (row.pair.emias.restricted and _is_document(work.context, row.pair)):
+    if not (is_restricted(row.pair) and _is_document(work.context, row.pair)):
         return []
     others = results_of_same_specimen(work, row)
     return [

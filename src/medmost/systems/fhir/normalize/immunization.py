@@ -15,7 +15,7 @@ from medmost.systems.fhir.datatypes import (
 )
 from medmost.systems.fhir.graph import ENCOUNTER, Graph, Normalized
 from medmost.systems.fhir.identifiers import value_of
-from medmost.systems.fhir.normalize.episodes import query_of
+from medmost.systems.fhir.normalize.cards import query_of
 from medmost.systems.fhir.normalize.observations import value_text
 from medmost.systems.fhir.normalize.participants import PRIVATE, clinic_of, describe_doctor, set_extension
 from medmost.systems.fhir.terminology import VACCINE_GROUPS, VACCINES, Terminology, code_in, with_code_first

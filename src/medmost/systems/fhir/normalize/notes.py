@@ -71,7 +71,7 @@ def note_lines(report: Doc, rows: list[ResultRow], specimens: list[Specimen]) ->
         for entry in users
         for notes in _paragraphs(entry.notes.shown)
     ]
-    sections.append((REPORT_NOTE, _report_notes(report)))
+    sections.append((REPORT_NOTE, report_notes(report)))
     return [
         f"{heading}: " + "\n".join(note or NOTE_NOT_SHOWN for note in notes)
         for heading, notes in sections
@@ -88,7 +88,7 @@ def note_digests(report: Doc, rows: list[ResultRow], specimens: list[Specimen]) 
     """Return the digests for `Statement.notes`. They are stored, so their form must not change."""
     own = (specimen for specimen in _all_specimens(rows, specimens) if not specimen.notes.shared)
     sections = sorted({(specimen.stated, specimen.notes.shown) for specimen in own})
-    return _digests([*sections, ((), _report_notes(report))])
+    return _digests([*sections, ((), report_notes(report))])
 
 
 def hidden_note_digests(rows: list[ResultRow], specimens: list[Specimen]) -> list[bytes]:
@@ -124,7 +124,7 @@ def _all_specimens(rows: list[ResultRow], specimens: list[Specimen]) -> dict[Spe
     return rows_by_specimen(rows, [*specimens, *of_panels])
 
 
-def _report_notes(report: Doc) -> tuple[str, ...]:
+def report_notes(report: Doc) -> tuple[str, ...]:
     notes = []
     for extension in objects(report.get("extension")):
         if not _REPORT_NOTE.fullmatch(str(extension.get("url"))):

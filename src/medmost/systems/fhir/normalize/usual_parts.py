@@ -9,8 +9,7 @@ from medmost.domain.record import Doc
 from medmost.systems.fhir.datatypes import copied, element
 from medmost.systems.fhir.graph import Graph
 from medmost.systems.fhir.normalize.categories import is_clinical_note
-from medmost.systems.fhir.normalize.episodes import encounter_queries
-from medmost.systems.fhir.normalize.origins import origin_queries
+from medmost.systems.fhir.normalize.origins import context_queries
 from medmost.systems.fhir.normalize.owners import objects
 from medmost.systems.fhir.normalize.participants import clinic_of, describe_doctor, device_name
 from medmost.systems.fhir.normalize.references import identify_all
@@ -34,9 +33,7 @@ def _want_values(report: Doc, graph: Graph) -> None:
     visited = {id(report)}
     while pending:
         resource = pending.pop()
-        for _, query in origin_queries(resource, graph):
-            graph.lookup(query)
-        for query in encounter_queries(resource, graph):
+        for _, query in context_queries(resource, graph):
             graph.lookup(query)
         if "device" in resource:
             device_name(element(resource, "device"), resource, graph)

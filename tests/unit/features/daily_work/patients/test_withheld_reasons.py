@@ -11,7 +11,6 @@ from medmost.mapping.load import with_in_person_services
 from medmost.store import settings
 from medmost.store.controls import result_review
 from medmost.store.history import journal
-from medmost.sync.engine.repeated_sentences import RepeatedSentences
 from medmost.sync.remapping.mapping_versions import check_mapping_versions
 from medmost.upgrades.result_scan import scan_page
 from support.console.server import console_env, policy
@@ -24,6 +23,7 @@ CAUSES = {
     "name": {"title": "Антитела к ВИЧ 1/2"},
     "code": {"code": "A26.06.049"},
     "label": {"access_label": "restricted"},
+    "doubt": {"conclusion": "Антитела к ВИЧ обнаружены", "title": "Серология"},
 }
 BY_NAME = "names a test"
 
@@ -66,8 +66,8 @@ async def test_every_cause_looks_the_same(site, role):
         for path in ("/patients/{}?lang=en", "/pairs/{}?lang=en", "/api/v1/patients/{}", "/api/v1/pairs/{}"):
             responses = [await client.request("GET", path.format(pair)) for pair in pairs.values()]
             assert {status for status, _ in responses} == {200}
-            name, code, label = (without_ids(body) for _, body in responses)
-            assert name == code == label
+            name, code, label, doubt = (without_ids(body) for _, body in responses)
+            assert name == code == label == doubt
 
 
 async def test_history_of_a_withheld_result_needs_access_to_values(site):
@@ -117,9 +117,8 @@ async def test_journal_has_no_step_that_only_a_name_causes(tmp_path, fields):
                 scan_page(tx, env.context)
 
         await env.database.write(upgrade)
-        await RepeatedSentences(env.context, env.database).review(waits=False)
         await env.synchronize()
-        assert records(env, Side.GOSUSLUGI, "result") == []
+        assert bool(records(env, Side.GOSUSLUGI, "result")) == ("conclusion" in fields)
         async with server.browser("security") as client:
             _, page = await client.request("GET", "/api/v1/journal")
         steps = [entry for entry in page["rows"] if entry["act"].startswith("result")]

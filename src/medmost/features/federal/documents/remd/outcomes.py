@@ -11,7 +11,7 @@ import msgspec
 
 from medmost.domain.errors import Refused, Stale
 from medmost.domain.merge import changed
-from medmost.domain.reasons import Reason
+from medmost.domain.reasons import Reason, reasons_of
 from medmost.domain.record import Observation, Side
 from medmost.domain.results.canceled_results import as_shown, is_canceled_result
 from medmost.domain.results.corrections import corrected_fields
@@ -296,7 +296,8 @@ def _is_corrected(context: Context, document: StoredDocument, row: PairRow) -> b
     stated = context.mappings[document.kind].read(Side.GOSUSLUGI, document.contents.record or {}).fields
     names = corrected_fields(context.declared_kind(document.kind), as_shown(document.kind, stated), current)
     if document.state is DocumentState.REGISTERED and not is_replaced:
-        return any(changed(source, name) for name in names)  # a signed file retains its earlier wording
+        # A signed file retains its earlier wording, and stays if it lacks only doubted sentences.
+        return any(changed(source, name) for name in names) and Reason.KEPT not in reasons_of(row.pair)
     return bool(names)
 
 

@@ -1,0 +1,1 @@
+"""Show the records that a doubt holds, and release or withhold them."""

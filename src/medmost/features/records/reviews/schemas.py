@@ -1,0 +1,68 @@
+"""Requests and responses for the review of doubted records."""
+
+from typing import Annotated, Final, Literal
+
+from msgspec import Meta, Struct
+
+from medmost.operations.base import LocalizedText, Request, Short, WriteOperation, operation
+from medmost.operations.rights import Right
+
+PAGE_SIZE: Final = 20
+ReviewList = Literal["open", "released", "withheld"]
+
+
+class ReviewedField(Struct):
+    """A field's lines or rows, each with whether it mentions HIV."""
+
+    title: LocalizedText
+    lines: list[tuple[str, bool]]
+
+
+class ReviewedRecord(Struct, kw_only=True):
+    """A whole record with its doubts.
+
+    Attributes:
+        version: A keyed hash of what is shown here. A decision must quote it.
+        reference: The record's name in the journal, whose readers must not learn which record it is.
+        doubts: The cause and the subject of each.
+        sentence: The sentence that is its only doubt, as a keyed hash and as a text.
+        has_decided_sentence: One of its sentences is standard, or is known to reveal a test.
+    """
+
+    pair: int
+    version: str
+    reference: str
+    state: ReviewList
+    is_shown: bool
+    fields: list[ReviewedField]
+    doubts: list[tuple[str, str]]
+    sentence: tuple[str, str] | None
+    has_decided_sentence: bool
+    decided_by: str
+    decided_at: float | None
+
+
+class ReviewPage(Struct):
+    records: list[ReviewedRecord]
+    more: int | None
+
+
+@operation("reviews.list", Right.VALUES)
+class ListReviews(Request[ReviewPage]):
+    """List the records that await a review, or have had one"""
+
+    state: ReviewList = "open"
+    task: Short = ""  # the detail of a task
+    after: int | None = None
+
+
+@operation("reviews.decide", Right.VALUES)
+class DecideReview(WriteOperation[None]):
+    """Release or withhold the versions that were shown
+
+    Several results can be released together if one sentence is their only doubt. `standard` also releases the
+    clinic's other results with it, and `forget` undoes the decisions about a result's sentences.
+    """
+
+    versions: Annotated[list[Short], Meta(min_length=1, max_length=PAGE_SIZE)]
+    act: Literal["release", "withhold", "standard", "forget"]

@@ -1,0 +1,234 @@
+"""Hold a doubted record until a reviewer decides (rules: doubts-get-a-review, doubts-keep-copies).
+
+Such a record is restricted like any other, so nothing new is sent. Only a copy that is still true is not
+withdrawn. A document that is signed but not sent stays too, so that its doctor need not sign again.
+"""
+
+from typing import NamedTuple
+
+from medmost.domain.pair import Pair
+from medmost.domain.pairing import undelivered_edits
+from medmost.domain.reasons import is_restricted
+from medmost.domain.record import CERTAIN, DOUBTFUL, Fields, Side
+from medmost.domain.results.corrections import delivered_fields
+from medmost.domain.results.doubts import UNREADABLE, Doubt, DoubtCause, Review
+from medmost.domain.results.findings import digest
+from medmost.domain.results.hiv_names import sentence_key
+from medmost.domain.results.marks import (
+    CONCLUSION,
+    RESULT,
+    ROWS,
+    TITLE,
+    without_correction,
+    written_correction,
+)
+from medmost.domain.states import Presence
+from medmost.domain.summaries import can_mislead, is_cancelled, is_content, summary_of
+from medmost.domain.visibility import is_never_sent, is_on_display, is_outdated
+from medmost.mapping.restrictions import TEXT_FIELDS, read_copy, sentences_in, withholds
+from medmost.store.channels import documents
+from medmost.store.records.indexes import reviews
+from medmost.store.records.indexes.clinics import CLINIC_FIELD
+from medmost.store.records.indexes.reviews import UNDECIDED, Entry, ReviewState
+from medmost.store.records.pairs import PairRow
+from medmost.store.transaction import Transaction
+from medmost.sync.pairs.context import Context
+from medmost.sync.pairs.organizations.first_copies import awaits_clinic
+from medmost.sync.pairs.working_set import WorkingSet
+
+
+class Case(NamedTuple):
+    """A stored record that is in doubt, or about which a reviewer has decided."""
+
+    state: ReviewState
+    fields: Fields
+    clinic: str
+    doubts: list[Doubt]
+    open_doubts: list[Doubt]  # no decision covers these
+    content: frozenset[bytes]  # see `Review.seen`
+    decided_sentences: dict[str, bool]  # see `reviews.sentence_decisions`
+    review: Review | None
+
+
+def sentence_id(context: Context, clinic: str, sentence: str) -> str:
+    return context.cipher.tag("sentence", digest([clinic, sentence_key(sentence)]).hex())
+
+
+def task_of(context: Context, clinic: str, cause: DoubtCause) -> str:
+    """Return the key of a task. It is a keyed hash, because the cause says something about the patients."""
+    return context.cipher.tag("review", f"{clinic} {cause}")
+
+
+def case_of(tx: Transaction, context: Context, pair: Pair) -> Case | None:
+    """Return a record's case, or None if it is restricted, or if its values are not stored."""
+    source, review = pair.emias, pair.result.review
+    if source.restricted or pair.closed or source.presence != Presence.HERE or (doc := source.doc) is None:
+        return None
+    mapping = context.mappings[pair.kind]
+    reading = mapping.read(Side.EMIAS, doc)
+    if reading.restricted:
+        return None
+    # A hold on a field retains values that the document no longer has.
+    fields = without_correction(source.current, pair.result.correction) if source.current else reading.fields
+    retained = () if fields == reading.fields else read_copy(mapping.rule, fields).doubts
+    doubts = list(dict.fromkeys((*reading.doubts, *retained)))
+    clinic = str(fields.get(CLINIC_FIELD) or "")
+    ids = {doubt: sentence_id(context, clinic, doubt.subject) for doubt in doubts if doubt.is_sentence}
+    decided = reviews.sentence_decisions(tx, set(ids.values()))
+    values = _value_digests(context, pair.kind, fields) | {digest(doc.get("basedOn"))}
+    content = frozenset(values | {digest(doubt.subject) for doubt in doubts})
+    covered = review.seen if review and review.is_released and values <= review.seen else frozenset()
+    left = [d for d in doubts if digest(d.subject) not in covered and not decided.get(ids.get(d, ""))]
+    is_withheld = any(ids.get(doubt) in decided for doubt in left)  # the sentence is known to reveal a test
+    if review and not review.is_released:
+        is_withheld = is_withheld or content == review.seen
+        left = left or [Doubt(DoubtCause.CHANGED, "")]
+    state = ReviewState.SHOWN if is_on_display(pair) else ReviewState.OPEN
+    if is_withheld or not left:
+        state = ReviewState.WITHHELD if is_withheld else ReviewState.RELEASED
+    return Case(state, fields, clinic, doubts, left, content, decided, review)
+
+
+def _value_digests(context: Context, kind: str, fields: Fields) -> set[bytes]:
+    """Return a digest of each row and of each text. A new status or doctor needs no new review."""
+    declared = context.declared_kind(kind)
+    content = {field.name for field in declared.fields if is_content(declared, field)}
+    shown = [[name, fields[name]] for name in {*content, *TEXT_FIELDS, TITLE} - {ROWS} if fields.get(name)]
+    return set(map(digest, [*shown, *(sorted(row.items()) for row in fields.get(ROWS) or ())]))
+
+
+def decide(pair: Pair, case: Case, actor: str, now: float, *, is_released: bool) -> None:
+    """Store a decision about the version of a case. The caller must plan the pair again."""
+    pair.result.review = Review(is_released, case.content, actor, now)
+
+
+def state_of(tx: Transaction, context: Context, pair: Pair) -> ReviewState:
+    """Return the state of a record's review, also if its values are not stored."""
+    if case := case_of(tx, context, pair):
+        return case.state
+    if pair.result.is_released:
+        return ReviewState.RELEASED
+    is_withheld = pair.result.review is not None or (
+        pair.emias.restricted and not has_released_restriction(pair)
+    )
+    return ReviewState.WITHHELD if is_withheld else ReviewState.OPEN
+
+
+def update_review(work: WorkingSet, row: PairRow) -> bool:
+    """Derive and index what a record's doubts and decisions mean. Return whether its reasons have changed."""
+    pair, context = row.pair, work.context
+    source, part = pair.emias, pair.result
+    if not (source.strictness or part.review or part.is_released or part.keeps_copy or part.is_listed):
+        return False
+    before = (is_restricted(pair), part.keeps_copy)
+    if has_released_restriction(pair):
+        _convert_restriction(context, pair)
+    if part.keeps_copy and source.presence == Presence.GONE and not source.restricted:
+        source.set_strictness(0)  # the copy ends like any other
+    case = case_of(work.tx, context, pair) if source.is_doubted or part.review else None
+    if case is not None:
+        part.is_released = case.state is ReviewState.RELEASED
+        if part.review and part.review.is_released and not _covers_values(part.review.seen, case):
+            part.review = None
+    elif source.has_doc:
+        part.is_released = False
+    _update_kept_copy(context, pair, case)
+    entry = case and _entry(work, row, case)
+    if entry or part.is_listed:
+        reviews.save(work.tx, pair.id, entry, work.now)
+    part.is_listed = entry is not None
+    return before != (is_restricted(pair), part.keeps_copy)
+
+
+def _covers_values(seen: frozenset[bytes], case: Case) -> bool:
+    return case.content - {digest(doubt.subject) for doubt in case.doubts} <= seen
+
+
+def has_released_restriction(pair: Pair) -> bool:
+    """Return whether a release up to 0.12.0 has restricted a record. It knew no doubts."""
+    return pair.emias.restricted and not pair.emias.was_withheld
+
+
+def _convert_restriction(context: Context, pair: Pair) -> None:
+    source, mapping = pair.emias, context.mappings[pair.kind]
+    is_doubt = pair.result.keeps_copy
+    # A hold on a field can retain a label that the document does not show.
+    if (doc := source.doc) is not None and not context.schema_watch.held.get((Side.EMIAS, pair.kind)):
+        is_doubt = mapping.read(Side.EMIAS, doc).strictness == DOUBTFUL and not withholds(
+            mapping.rule, source.current or {}
+        )
+    source.set_strictness(DOUBTFUL if is_doubt else CERTAIN)
+
+
+def _update_kept_copy(context: Context, pair: Pair, case: Case | None) -> None:
+    source, part = pair.emias, pair.result
+    kind = context.declared_kind(pair.kind)
+    was_kept, part.keeps_copy = part.keeps_copy, False
+    if source.restricted:
+        return
+    is_doubted = is_restricted(pair) and pair.gosuslugi.presence == Presence.HERE and not pair.closed
+    is_undecided = case.state in UNDECIDED if case else not (part.review and not part.review.is_released)
+    summary = summary_of(kind, source)
+    if (
+        is_doubted
+        and is_undecided
+        and (was_kept or not source.was_withheld)
+        and source.presence == Presence.HERE
+    ):
+        # Without a consent, the values that showed the copy to be true are erased.
+        is_known = not source.has_doc and summary is not None and summary.digest == part.kept_for
+        # A cancellation passes, as it does for any other hold.
+        part.keeps_copy = is_known or is_cancelled(kind, source) or _is_copy_true(context, pair, case)
+    part.kept_for = summary.digest if summary and part.keeps_copy else b""
+    source.was_withheld = is_doubted and not part.keeps_copy
+
+
+def _entry(work: WorkingSet, row: PairRow, case: Case) -> Entry | None:
+    """Return a record's index entry, or None if no decision could change what the citizen sees."""
+    pair = row.pair
+    causes = {doubt.cause for doubt in case.open_doubts}
+    if case.state is ReviewState.OPEN:
+        is_unsent = is_never_sent(pair, work.context.declared_kind(pair.kind)) or awaits_clinic(work, row)
+        if is_unsent or (work.is_past(pair.kind, case.fields) and not pair.gosuslugi.incarnation):
+            return None
+    elif not (case.doubts or causes) or (pair.result.keeps_copy and causes.issubset(UNREADABLE)):
+        return None  # a lost permission would otherwise list every copy
+    cause = next((cause for cause in DoubtCause if cause in causes), DoubtCause.CHANGED)
+    awaits_read = case.state in UNDECIDED and not causes.isdisjoint(UNREADABLE)
+    return Entry(
+        pair.kind, case.state, case.clinic, task_of(work.context, case.clinic, cause), int(awaits_read)
+    )
+
+
+def keeps_signature(work: WorkingSet, pair: Pair) -> bool:
+    """Return whether a record has a signed document, and awaits a review."""
+    case = case_of(work.tx, work.context, pair) if documents.is_signed(work.tx, pair.id) else None
+    return case is not None and case.state in UNDECIDED
+
+
+def _is_copy_true(context: Context, pair: Pair, case: Case | None) -> bool:
+    """Return whether the copy lacks at most the doubted sentences, and medmost's new wording."""
+    kind = context.declared_kind(pair.kind)
+    current, delivered = pair.emias.current, delivered_fields(pair)
+    if case is None or pair.kind != RESULT or current is None or delivered is None:
+        return not is_outdated(pair, kind)
+    changed = {
+        field.name
+        for field in kind.fields
+        if field.only is None and field.name in delivered and can_mislead(kind, field.name)
+        if field.comparable(current.get(field.name)) != field.comparable(delivered[field.name])
+    }
+    if changed <= {CONCLUSION} and _other_text(current, case) == _other_text(delivered, case):
+        return True
+    statement = context.marks(pair.kind).statement(pair.emias.doc)
+    is_reworded = changed <= {CONCLUSION, ROWS} and changed.isdisjoint(undelivered_edits(pair.emias))
+    return bool(
+        is_reworded and statement and pair.result.shown and pair.result.shown.findings == statement.findings
+    )
+
+
+def _other_text(fields: Fields, case: Case) -> list[str]:
+    """Return the sentences of a result without its correction mark and the doubted ones."""
+    named = {sentence_key(doubt.subject) for doubt in case.doubts if doubt.is_sentence}
+    keys = map(sentence_key, sentences_in(without_correction(fields, written_correction(fields))))
+    return [key for key in keys if key not in named]

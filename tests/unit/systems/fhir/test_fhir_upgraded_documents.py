@@ -54,7 +54,12 @@ async def test_signed_document_is_checked_without_another_signature(tmp_path, no
     clinic.put(
         {"resourceType": "Encounter", "id": "e", "meta": {"security": security}},
         {"resourceType": "ServiceRequest", "id": "q", "code": {"text": "ВИЧ" if cause == "order" else "ОАК"}},
-        signed_report("Observation/o", encounter=ref("Encounter/e"), basedOn=[ref("ServiceRequest/q")]),
+        signed_report(
+            "Observation/o",
+            conclusion="Норма",
+            encounter=ref("Encounter/e"),
+            basedOn=[ref("ServiceRequest/q")],
+        ),
     )
     register = Register()
     with pytest.MonkeyPatch.context() as patch:

@@ -83,6 +83,10 @@ ADDED = {
     "card_check": "due",
     "erased_set": {"version": 2, "content": "record", "source": "r1"},
     "waiting_since": 24.0,
+    "review": [True, [b"a"], "anna", 25.0],
+    "is_released": True,
+    "is_listed": True,
+    "kept_for": b"b",
 }
 
 
@@ -93,7 +97,10 @@ def unpacked(body):
 
 def test_released_decisions_are_saved_again_unchanged():
     body = msgspec.msgpack.encode(STORED)
-    assert decisions.pack(*unpacked(body)) == body
+    derived = {"sentences"}  # the digests of the stored document's sentences, which are no longer counted
+    assert decisions.pack(*unpacked(body)) == msgspec.msgpack.encode(
+        {name: value for name, value in STORED.items() if name not in derived}
+    )
 
 
 @pytest.mark.parametrize("name", PARTS)

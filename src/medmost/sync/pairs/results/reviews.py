@@ -1,4 +1,4 @@
-"""Hold a doubted record until a reviewer decides (rules: doubts-get-a-review, doubts-keep-copies).
+"""Hold a doubted record until a reviewer decides (rule: doubts-get-a-review).
 
 Such a record is restricted like any other, so nothing new is sent. Only a copy that is still true is not
 withdrawn. A document that is signed but not sent stays too, so that its doctor need not sign again.
@@ -161,6 +161,7 @@ def _convert_restriction(context: Context, pair: Pair) -> None:
 
 
 def _update_kept_copy(context: Context, pair: Pair, case: Case | None) -> None:
+    """Decide whether the copy of a doubted record stays (rule: doubts-keep-copies)."""
     source, part = pair.emias, pair.result
     kind = context.declared_kind(pair.kind)
     was_kept, part.keeps_copy = part.keeps_copy, False

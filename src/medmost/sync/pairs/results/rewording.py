@@ -48,7 +48,7 @@ def is_rewording(context: Context, pair: Pair, record: MappedObservation) -> boo
     is_stored_version = (
         state.version in (observation.version, observation.own_version) and state.presence == Presence.HERE
     )
-    if reading is None or not is_stored_version or context.has_other_restriction(pair.kind, state, reading):
+    if reading is None or not is_stored_version or reading.restricted != state.restricted:
         return False
     if state.current is None:
         return _restates_summary(context, pair, record)
@@ -78,7 +78,7 @@ def rewords_edit(context: Context, pair: Pair, record: MappedObservation) -> boo
     reading = record.reading
     stored = pair.emias.current
     is_result = observation.side is Side.EMIAS and pair.kind in context.normalized_kinds
-    if not is_result or stored is None or reading is None or reading.problems or reading.strictness:
+    if not is_result or stored is None or reading is None or reading.problems or reading.restricted:
         return False
     marks = context.marks(pair.kind)
     statement = marks.statement(observation.doc)

@@ -18,6 +18,7 @@ from medmost.features.daily_work.tasks.service import list_tasks
 from medmost.features.federal.documents.disclosed_service import list_disclosed
 from medmost.features.federal.documents.schemas import ListDisclosed
 from medmost.features.records.reviews.schemas import DecideReview, ListReviews
+from medmost.features.setup.checks.service import _missing_reviewer
 from medmost.mapping import restrictions
 from medmost.mapping.load import with_in_person_services
 from medmost.operations.rights import Right
@@ -33,7 +34,7 @@ from medmost.sync.rereads.due_pairs import recheck_next_batch
 from medmost.sync.rereads.held_records import HeldRereads
 from medmost.systems.fhir.identifiers import CLINICS, SNILS
 from medmost.upgrades.result_scan import scan_page
-from support.console.server import app_of
+from support.console.server import app_of, console_env
 from support.documents.clinic import (
     CHANNELS,
     deliver,
@@ -486,6 +487,16 @@ async def test_upgrade_serves_no_file_that_was_withheld(tmp_path) -> None:
             await reviewer.decide("release", "rare")
             await reviewer.decide("withhold", "kept")
             assert (await served(env, register), await disclosed(env, tmp_path)) == (2, ["test", "test"])
+
+
+async def test_check_warns_if_nobody_can_review(tmp_path) -> None:
+    async with laboratory().synchronized(tmp_path) as env:
+        findings = await env.database.read(lambda tx: _missing_reviewer(tx, app_of(env, tmp_path)))
+        assert [finding.code for finding in findings] == ["MM-CHECK-REVIEWER"]
+    (tmp_path / "console").mkdir()
+    async with console_env(tmp_path / "console") as server:
+        app = app_of(server.backend, tmp_path)
+        assert await app.database.read(lambda tx: _missing_reviewer(tx, app)) == []
 
 
 async def test_sentence_in_the_settings_releases_its_results(tmp_path) -> None:

@@ -42,7 +42,6 @@ async def test_operator_releases_a_footer_and_withholds_a_finding(
     await page.get_by_role("link", name="Review the records").click()
     await expect(page.locator("[data-review]")).to_have_count(3)
     assert (await axe_violations(page), await has_no_overflow(page)) == ([], True)
-    await page.screenshot(path="/tmp/r176/page.png", full_page=True)
 
     await page.get_by_role("button", name="Add to the standard sentences").click()
     await page.get_by_role("dialog").get_by_role("button", name="Add to the standard sentences").click()

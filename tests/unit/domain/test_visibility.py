@@ -7,9 +7,10 @@ from medmost.domain import decisions, pairing
 from medmost.domain.appointments.answers import CANCELLED_BY_CLINIC
 from medmost.domain.merge import PlannedWrite, merge
 from medmost.domain.reads.pair_part import Suspicion
-from medmost.domain.reasons import Reason
-from medmost.domain.record import BOTH, Observation, Problem, Reading, Side, SideState
+from medmost.domain.reasons import Reason, reasons_of
+from medmost.domain.record import BOTH, DOUBTFUL, Observation, Problem, Reading, Side, SideState
 from medmost.domain.results.canceled_results import as_shown
+from medmost.domain.results.doubts import Doubt, DoubtCause
 from medmost.domain.retractions import (
     plan_cancellation_first,
     plan_ending,
@@ -352,3 +353,13 @@ def test_restriction_makes_no_booking_through_fer_wrong():
     pair = delivered(VISIT)
     pair.emias.restricted = True
     assert [shows_wrong_copy(pair, kind, "in_sync", "") for kind in (VISIT, BOOKING)] == [True, False]
+
+
+def test_doubt_restricts_a_record_until_it_is_released_but_can_keep_its_copy():
+    pair = delivered(DOCUMENT)
+    pair.emias.set_strictness(Reading({}, doubts=(Doubt(DoubtCause.MENTION, "ВИЧ"),)).strictness)
+    assert (pair.emias.strictness, reasons_of(pair)) == (DOUBTFUL, {Reason.RESTRICTED})
+    pair.result.keeps_copy = True
+    assert (reasons_of(pair), is_outdated(pair, DOCUMENT)) == ({Reason.KEPT}, False)
+    pair.result.is_released = True
+    assert reasons_of(pair) == set()

@@ -56,7 +56,7 @@ def sentence_id(context: Context, clinic: str, sentence: str) -> str:
 
 def task_of(context: Context, clinic: str, cause: DoubtCause) -> str:
     """Return the key of a task. It is a keyed hash, because the cause says something about the patients."""
-    return context.cipher.tag("review", f"{clinic} {cause}")
+    return context.cipher.tag("review", f"{clinic} {cause}").encode().hex()
 
 
 def case_of(tx: Transaction, context: Context, pair: Pair) -> Case | None:

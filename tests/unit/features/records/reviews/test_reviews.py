@@ -227,6 +227,9 @@ async def test_decisions_can_be_reversed_and_the_journal_names_no_record(tmp_pat
     async with clinic.synchronized(tmp_path) as env:
         reviewer = Reviewer(env, tmp_path)
         record = (await reviewer.records())["a"]
+        lines = [line for field in record.fields for line in field.lines]
+        assert (FINDING, True) in lines
+        assert any("Гемоглобин · 141 · г/л" in line for line, _ in lines)
         with pytest.raises(Fatal, match="MM-ACTION-STALE"):
             await run(reviewer.app, DecideReview([str(record.pair)], "release"))
         for act, state in (("withhold", "open"), ("release", "withheld"), ("withhold", "released")):

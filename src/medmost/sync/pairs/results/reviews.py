@@ -33,7 +33,6 @@ from medmost.store.records.indexes.reviews import UNDECIDED, Entry, ReviewState
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context
-from medmost.sync.pairs.organizations.first_copies import awaits_clinic
 from medmost.sync.pairs.working_set import WorkingSet
 
 
@@ -77,7 +76,9 @@ def case_of(tx: Transaction, context: Context, pair: Pair) -> Case | None:
     decided = reviews.sentence_decisions(tx, set(ids.values()))
     values = _value_digests(context, pair.kind, fields) | {digest(doc.get("basedOn"))}
     content = frozenset(values | {digest(doubt.subject) for doubt in doubts})
-    covered = review.seen if review and review.is_released and values <= review.seen else frozenset()
+    if review and review.is_released and not values <= review.seen:
+        review = None  # the record has gained or changed a row or a text
+    covered = review.seen if review and review.is_released else frozenset()
     left = [d for d in doubts if digest(d.subject) not in covered and not decided.get(ids.get(d, ""))]
     is_withheld = any(ids.get(doubt) in decided for doubt in left)  # the sentence is known to reveal a test
     if review and not review.is_released:
@@ -128,8 +129,7 @@ def update_review(work: WorkingSet, row: PairRow) -> bool:
     case = case_of(work.tx, context, pair) if source.is_doubted or part.review else None
     if case is not None:
         part.is_released = case.state is ReviewState.RELEASED
-        if part.review and part.review.is_released and not _covers_values(part.review.seen, case):
-            part.review = None
+        part.review = case.review
     elif source.has_doc:
         part.is_released = False
     _update_kept_copy(context, pair, case)
@@ -138,10 +138,6 @@ def update_review(work: WorkingSet, row: PairRow) -> bool:
         reviews.save(work.tx, pair.id, entry, work.now)
     part.is_listed = entry is not None
     return before != (is_restricted(pair), part.keeps_copy)
-
-
-def _covers_values(seen: frozenset[bytes], case: Case) -> bool:
-    return case.content - {digest(doubt.subject) for doubt in case.doubts} <= seen
 
 
 def has_released_restriction(pair: Pair) -> bool:
@@ -189,7 +185,9 @@ def _entry(work: WorkingSet, row: PairRow, case: Case) -> Entry | None:
     pair = row.pair
     causes = {doubt.cause for doubt in case.open_doubts}
     if case.state is ReviewState.OPEN:
-        is_unsent = is_never_sent(pair, work.context.declared_kind(pair.kind)) or awaits_clinic(work, row)
+        is_unsent = (
+            is_never_sent(pair, work.context.declared_kind(pair.kind)) or pair.first_copy.awaits_clinic
+        )
         if is_unsent or (work.is_past(pair.kind, case.fields) and not pair.gosuslugi.incarnation):
             return None
     elif not (case.doubts or causes) or (pair.result.keeps_copy and causes.issubset(UNREADABLE)):

@@ -473,6 +473,28 @@ CAUSES: Final = {
         Party.SHIFT_LEAD,
         SERIOUS,
     ),
+    "rules": Cause(
+        Label("documents await the ministry's package of rules"),
+        "",
+        Label(
+            "Their edition is not verified, so they are signed only after they pass its rules, and the "
+            "package is missing or unusable. Run “medmost documents check” for the reason. For vaccinations, "
+            "install the package with “medmost documents vaccinations ARCHIVE”."
+        ),
+        Party.SHIFT_LEAD,
+        SERIOUS,
+    ),
+    "last_read": Cause(
+        Label("a signed document waits because its record cannot be read"),
+        "",
+        Label(
+            "medmost reads a record and its patient's card again before it registers a document, and this "
+            "has failed for an hour. The document is registered as soon as both can be read."
+        ),
+        Party.CLINIC,
+        SERIOUS,
+        request=Label("Let medmost read these records and their patients' cards again."),
+    ),
     UNSERVED_FILE: Cause(
         Label("the document cannot be opened until its new version is signed"),
         "",

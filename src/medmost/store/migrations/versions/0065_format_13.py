@@ -38,6 +38,7 @@ INSERT INTO setting (name, value) SELECT 'results.review', '{}'
 def upgrade() -> None:
     execute_all(REVIEWS)
     op.execute("CREATE INDEX delivery_awaits_final ON delivery (pair) WHERE reason = 'final'")
+    op.execute("CREATE INDEX delivery_awaits_rules ON delivery (reason) WHERE reason = 'rules'")
     op.execute("ALTER TABLE delivery ADD COLUMN digest VARCHAR DEFAULT '' NOT NULL")
     op.execute("ALTER TABLE delivery ADD COLUMN changed_at FLOAT DEFAULT '0' NOT NULL")
     # A proposal to release a safety stop, or its open page, can be older than a held change.

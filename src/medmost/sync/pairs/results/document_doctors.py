@@ -5,8 +5,9 @@ from typing import Final
 from medmost.domain.pair import Pair
 from medmost.domain.record import Fields, Observation, Side
 from medmost.domain.results.corrections import keeps_wording
+from medmost.domain.results.document_facts import document_facts
 from medmost.domain.states import DocumentState, Presence
-from medmost.mapping.doctor_marks import doctor_has_left
+from medmost.mapping.doctor_marks import doctor_has_left, preferred_signer
 from medmost.store.channels import documents
 from medmost.store.channels.documents import StoredDocument
 from medmost.store.records.pairs import PairRow
@@ -25,10 +26,12 @@ def record_doctor_change(work: WorkingSet, pair: Pair, previous: Fields | None) 
         pair.result.doctor_changed_at = work.now
 
 
-def has_other_employment(pair: Pair, read: Observation) -> bool:
-    """Return whether the doctor of an undelivered document has left or returned, which no field shows."""
+def has_other_facts(pair: Pair, read: Observation) -> bool:
+    """Return whether a read changes the record's next document in a way that no field shows."""
     if read.side is not Side.EMIAS or read.doc is None or pair.emias.doc is None:
         return False
+    if document_facts(read.doc) != document_facts(pair.emias.doc):
+        return True
     is_undelivered = pair.rejection is not None or pair.gosuslugi.presence != Presence.HERE
     return is_undelivered and doctor_has_left(read.doc) != doctor_has_left(pair.emias.doc)
 
@@ -48,7 +51,8 @@ def compare_doctors(work: WorkingSet, row: PairRow) -> None:
     registered = [document for document in versions if document.state is DocumentState.REGISTERED]
     if not registered or any(_is_next_version(document, pair) for document in versions):
         return
-    is_same_doctor = _digits(registered[-1].contents.doctor) == _snils_in(source)
+    signers = (_snils_in(source), _snils_in(source | preferred_signer(pair.emias.doc)))
+    is_same_doctor = _digits(registered[-1].contents.doctor) in signers
     # A file from EMIAS can have another signer than its record names.
     if is_same_doctor or registered[-1].made_at > pair.result.doctor_changed_at:
         pair.result.doctor_changed_at = 0.0

@@ -1,10 +1,13 @@
 """A patient cannot book over their own visit, or a second upcoming visit to one position at a clinic."""
 
 import asyncio
+from unittest.mock import AsyncMock
 
 import pytest
 
 from medmost.features.federal.booking.codes import load_codes
+from medmost.features.federal.booking.own_visits import OwnVisits
+from medmost.sync.outbound.attempt import Attempt
 from support.fakes.fer_hub import (
     ANNA,
     BORIS,
@@ -77,6 +80,39 @@ async def test_canceled_visit_and_another_patients_do_not_count(tmp_path):
         assert (await hub.book(second)).code == "SUCCESS"
 
 
+@pytest.mark.parametrize(
+    ("change", "expected"),
+    [({"status": "cancelled"}, "SUCCESS"), ({"meta": RESTRICTED}, "SUCCESS"), ({"comment": "Натощак"}, SAME)],
+)
+async def test_stored_visit_is_read_again_before_a_rejection(tmp_path, change, expected):
+    clinic = fhir_clinic(slot_of(1, "10:00"))
+    async with fhir_booking_env(tmp_path, clinic) as (_, hub):
+        first, second = await hub.free_times(FHIR_CLINIC, DOCTORS[1])
+        await hub.book(first, FHIR_CLINIC)
+        (visit,) = clinic.server.records["Appointment"].values()
+        clinic.put(visit | change)
+        assert (await hub.book(second, FHIR_CLINIC)).code == expected
+
+
+@pytest.mark.parametrize(("speciality", "expected"), [("3", "SUCCESS"), ("602", SAME)])
+async def test_visit_that_was_moved_since_the_last_poll_counts_at_its_new_time(
+    tmp_path, monkeypatch, speciality, expected
+):
+    async with booking_env(tmp_path, one_per_position=True) as (env, hub):
+        await hub.identify(ANNA)
+        await hub.book((await hub.free_times())[0])
+        book = hub.book
+
+        async def move_and_book(*arguments):
+            times = record("visit", starts_at=at(None, 40), ends_at=at(None, 41))
+            (ref,) = env.emias.refs("visit")
+            env.emias.edit("visit", ref, startTime=times["startTime"], endTime=times["endTime"])
+            return await book(*arguments)
+
+        monkeypatch.setattr(hub, "book", move_and_book)
+        assert await other_doctor(env, hub, speciality, 24.5) == expected
+
+
 async def test_one_of_concurrent_bookings_succeeds(tmp_path):
     async with booking_env(tmp_path, one_per_position=True) as (env, hub):
         await hub.identify(ANNA)
@@ -106,7 +142,8 @@ async def test_moved_visit_counts_and_its_own_time_confirms_it(tmp_path):
         (48, {"access_label": "restricted"}, "SUCCESS"),
     ],
 )
-async def test_stored_visit_that_staff_entered(tmp_path, hours, fields, expected):
+async def test_stored_visit_that_staff_entered(tmp_path, monkeypatch, hours, fields, expected):
+    monkeypatch.setattr(OwnVisits, "changed", AsyncMock(return_value={}))  # as if the clinic did not respond
     async with booking_env(tmp_path, one_per_position=True) as (env, hub):
         await env.link(ANNA)
         times = {"starts_at": at(None, hours), "ends_at": at(None, hours + 1), "status": "booked"}
@@ -154,6 +191,14 @@ async def test_visit_that_only_a_fhir_server_has(tmp_path, visit, expected):
             )
             == []
         )
+
+
+async def test_clash_is_not_reported_as_the_clinics_rejection(tmp_path, monkeypatch):
+    reported = []
+    monkeypatch.setattr(Attempt, "report_rejection", lambda _, code: reported.append(code))
+    async with fhir_booking_env(tmp_path, fhir_clinic(desk_visit(2, "12:00"))) as (_, hub):
+        (slot,) = await hub.free_times(FHIR_CLINIC, DOCTORS[1])
+        assert ((await hub.book(slot, FHIR_CLINIC)).code, reported) == (SAME, [])
 
 
 async def test_requests_of_an_ordinary_booking(tmp_path):

@@ -8,8 +8,8 @@ from datetime import date
 import pytest
 from lxml import etree
 
+from medmost.domain.organizations.branches import parent_oid
 from medmost.domain.record import Side
-from medmost.features.federal.documents.cda.template_data import parent_oid
 from medmost_stand.world.build import build_world
 from support.documents.samples import EDITIONS, MAPPINGS, example, make, samples
 from support.documents.schematron import FOLDER, MISSING, official_dictionaries, validation_errors
@@ -89,7 +89,7 @@ def test_canceled_result_becomes_a_valid_cancellation_document(reason: str | Non
     assert b"observation" not in document.body
 
 
-@pytest.mark.parametrize("number", EDITIONS)
+@pytest.mark.parametrize("number", [number for number in EDITIONS if EDITIONS[number].is_verified])
 def test_document_with_any_optional_fields_is_valid_or_names_the_missing_one(number: str) -> None:
     rng = random.Random(f"{SEED} {number}")
     edition = EDITIONS[number]

@@ -8,14 +8,15 @@ from typing import Any, Final
 import msgspec
 
 from medmost.domain.kinds import Kind
+from medmost.domain.organizations.branches import parent_oid
 from medmost.domain.record import Fields
+from medmost.domain.results.marks import PERFORMER, lines_of
 from medmost.features.federal.documents.cda.editions import Edition
 from medmost.features.federal.documents.cda.render import Titles
 from medmost.translation import gettext as _
 
 DEFAULT_SYSTEM_NUMBER: Final = "1.1"
 """The default system and instance numbers in the OIDs that a clinic assigns."""
-_BRANCH: Final = re.compile(r"\.0\.\d+$")
 _REGION: Final = re.compile(r"\.12\.2\.(\d{1,2})\.")
 _POSTAL_CODE: Final = re.compile(r"\b\d{6}\b")
 _NAMES: Final = ("last_name", "first_name", "patronymic")
@@ -36,6 +37,7 @@ _DERIVED_FIELD_TITLES: Final = {
     "postal_code": _("postal code"),
     "system": _("system number"),
     "at": _("document time"),
+    "specimens[0].name": _("specimen"),
 }
 
 
@@ -57,11 +59,6 @@ class PolicyHolder(msgspec.Struct, frozen=True):
     policy: Fields
 
 
-def parent_oid(oid: str | None) -> str | None:
-    """Return the OID of the organization that a subdivision belongs to."""
-    return _BRANCH.sub("", oid) if oid else None
-
-
 def document_data(
     edition: Edition,
     record: Fields,
@@ -71,6 +68,7 @@ def document_data(
     number: DocumentNumber,
     systems: Mapping[str, str],
     created: datetime,
+    facts: Mapping[str, Any] | None = None,
 ) -> dict[str, dict[str, Any]]:
     """Return the data sections that templates use.
 
@@ -78,6 +76,8 @@ def document_data(
         systems: A mapping from an organization's OID to its system number.
         created: The time at which the document is generated. РЭМД checks it against the validity periods of
             the edition and of the certificates, so it must not be the date of an old record.
+        facts: See `document_facts`. None omits everything that release 0.12.0 did not state, so that its
+            files can be recognized.
     """
     oid = parent_oid(record.get("organization_oid"))
     clinic = dict(organization or {})
@@ -85,6 +85,7 @@ def document_data(
     region = _REGION.search(f"{oid}.")
     postal_code = _POSTAL_CODE.search(address)
     department = record.get("organization_oid")
+    explanations = _explanations(record, facts or {})
     return {
         "record": dict(record),
         "patient": {**dict.fromkeys(_PATIENT_FIELDS), **holder.policy, "id": holder.id},
@@ -101,9 +102,34 @@ def document_data(
             "set": number.set,
             "version": number.version,
             "number": number.number,
-            "at": record.get(edition.at),
+            "at": record.get(edition.at) or record.get("taken_at"),  # the time of issue is optional
             "created": created.isoformat(timespec="minutes"),
+            **(dict.fromkeys(explanations) if facts is None else explanations),
         },
+    }
+
+
+def _explanations(record: Fields, facts: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the values that tell a reader what was examined, and by which laboratory."""
+    by_row = facts.get("specimens", [])
+    if len(by_row) != len(record.get("observations") or ()):  # the copy retains rows that the record has lost
+        by_row = [""] * len(record.get("observations") or ())
+    names = dict.fromkeys([*facts["listed_specimens"], *by_row]) if "listed_specimens" in facts else ()
+    specimens = [
+        {"name": name, "rows": [index for index, own in enumerate(by_row) if own == name]} for name in names
+    ]
+    clinic = parent_oid(record.get("organization_oid"))
+    performers = [
+        name
+        for oid, name in facts.get("performers", ())
+        if parent_oid(oid) != clinic and PERFORMER + name not in lines_of(record)
+    ]
+    return {
+        "performers": "; ".join(performers) or None,
+        "collected_at": facts.get("collected_at"),
+        "title": record.get("title"),
+        "has_file": bool(record.get("document_url")) or None,
+        "specimens": specimens or None,
     }
 
 

@@ -309,7 +309,7 @@ class CheckDraftEdition(Request[DraftCheck]):
         return int(not response.is_passed)
 
 
-DisclosureReason = Literal["test", "note"]
+DisclosureReason = Literal["test", "note", "undecided"]
 
 
 class DisclosedDocument(Struct, kw_only=True):

@@ -19,7 +19,7 @@ stages waiting typos undo_snapshots contact_addresses restore_rules consent_rule
 consent_periods record_bounds error_messages reasons priorities marks rereads wrong_copies_in_trials
 throttle maintenance_seconds pass_costs routes replaced_versions skipped_values spare_capacity slot_expiry
 specimen_defects consent_scope shared_keys standard_sentences changed_findings lookups current_status
-unfinished_requests bookable request_part related_names
+unfinished_requests bookable request_part related_names document_facts
 """.split()
 SLOW_TESTS = """
 every_row_is_needed invariants_hold_in_every

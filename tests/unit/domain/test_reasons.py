@@ -2,6 +2,7 @@
 
 import pytest
 
+from medmost.domain.appointments.pair_part import Move
 from medmost.domain.pair import Rejection
 from medmost.domain.reasons import (
     RULES,
@@ -17,6 +18,7 @@ from medmost.domain.reasons import (
     untracked_reason,
 )
 from medmost.domain.record import Observation, Reading, Side, SideState
+from medmost.domain.results.pair_part import CardCheck
 from medmost.domain.states import Hold, Presence
 from medmost.domain.summaries import apply_summary, summarize
 from medmost.domain.visibility import may_show_wrong_copy
@@ -139,3 +141,13 @@ def test_unserved_file_outranks_an_unseen_note_but_not_a_lost_booking():
     assert standing_cause(pair(has_unseen_note=True)) == "unseen_note"
     assert standing_cause(pair(**flags)) == "unserved_file"
     assert standing_cause(pair(**flags, lost_booking_until=1.0)) == Reason.LOST_BOOKING
+
+
+@pytest.mark.parametrize(("is_told", "cause"), [(False, "moved_booking"), (True, None)])
+def test_moved_booking_has_a_task_until_the_patient_is_told(is_told, cause):
+    assert standing_cause(pair(move=Move(1.0, 2.0, is_told=is_told))) == cause
+
+
+def test_document_under_another_snils_is_reviewed_only_while_it_is_held():
+    assert review_reason(pair(card_check=CardCheck.HELD)) == Reason.OTHER_SNILS
+    assert review_reason(pair(card_check=CardCheck.DUE)) is None

@@ -3,6 +3,7 @@
 import pytest
 
 from medmost.domain.organizations.branches import parent_oid
+from medmost.domain.patients.identity import Person, contradictions_between
 from medmost.domain.results.document_facts import add_document_facts, document_facts, sole_employer
 
 
@@ -27,3 +28,9 @@ def test_several_employers_are_not_guessed(employers: list[str], sole: str) -> N
 @pytest.mark.parametrize(("oid", "parent"), [("1.2.77.0.15", "1.2.77"), ("1.2.77", "1.2.77"), ("", None)])
 def test_branch_belongs_to_its_clinic(oid: str, parent: str | None) -> None:
     assert parent_oid(oid) == parent
+
+
+def test_only_a_stated_and_lasting_attribute_contradicts_a_document() -> None:
+    stated = Person(snils="11223344595", birth_date="1985-05-12", last_name="иванова")
+    assert contradictions_between(stated, Person(birth_date="1985-05-12", last_name="петрова")) == ()
+    assert contradictions_between(stated, Person(snils="08765430300")) == ("snils",)

@@ -9,6 +9,7 @@ from functools import partial
 from typing import Final
 
 from medmost.domain.errors import MedmostError
+from medmost.domain.pair import Pair
 from medmost.domain.reads.read_purposes import LAST_READ
 from medmost.domain.reasons import reasons_of
 from medmost.domain.record import POLICY, Observation
@@ -54,24 +55,28 @@ class LastReads:
             self._batch = asyncio.create_task(self._read_wanted())
         if (returned := await asyncio.shield(self._batch)) is None:
             returned = await self._read_and_ingest(before.keys())
-        after, is_doubted = await self._database.read(load)
+        after, stored = await self._database.read(load)
         if after != before:
             return 0.0
+        # A version that only omits a note on the specimen does not wait for a record that was archived.
+        if stored is None or stored.result.has_unserved_file:
+            return None
         # The clinic's system is down, does not find the record, or has returned an older version of it.
-        return RETRY_SECONDS if is_doubted or not returned.issuperset(before) else None
+        is_unconfirmed = stored.reads.suspicion is not None or not returned.issuperset(before)
+        return RETRY_SECONDS if is_unconfirmed else None
 
-    def _sources(self, tx: Transaction, pair: int) -> tuple[_Sources, bool]:
-        """Return the sources of a pair's document, and whether its record is in doubt."""
+    def _sources(self, tx: Transaction, pair: int) -> tuple[_Sources, Pair | None]:
+        """Return the sources of a pair's document and the pair, unless the clinic has deleted the record."""
         row = self._context.load_pairs(tx, [pair]).get(pair)
         if row is None or row.pair.emias.presence != Presence.HERE:
-            return {}, False
+            return {}, None
         card = current_card(tx, self._context, row.patient_index)
         # Versions are not compared: every read of a FHIR report whose order was deleted has a new one.
         sources: _Sources = {
             (item.kind, item.emias.ref or ""): (item.emias.doc, item.emias.current, reasons_of(item))
             for item in (row.pair, *([card.pair] if card else []))
         }
-        return sources, row.pair.reads.suspicion is not None
+        return sources, row.pair
 
     async def _read_wanted(self) -> set[_Ref] | None:
         """Read and ingest the wanted records together. Return None if that takes too long."""

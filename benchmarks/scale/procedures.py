@@ -12,6 +12,7 @@ from unittest.mock import patch
 from benchmarks.scale.case import Case, Phase
 from benchmarks.scale.installation import Installation
 from benchmarks.scale.multiply import LAST_COPY
+from benchmarks.scale.request_statuses import complete_requests
 from benchmarks.scale.town import PILOT_KIND, UNSIGNED, register
 from medmost.bootstrap import open_app
 from medmost.features.administration.database import cli as database_commands
@@ -25,7 +26,7 @@ from medmost.store.records.consents import link_counts
 from medmost.sync.engine.housekeeping import run_housekeeping
 from medmost.sync.remapping import remap
 from medmost.upgrades import steps as upgrade_steps
-from medmost_demo.channel_activity import book_visit, cancel_visit, complete_requests
+from medmost_demo.channel_activity import book_visit, cancel_visit
 
 _EXPIRE_SLOTS = (
     "UPDATE pair SET expires_at = 1 "

@@ -9,10 +9,10 @@ from yarl import URL
 from browser.chromium import MARKS, MonitoredBrowser, accessibility_problems
 from medmost.dispatch import run
 from medmost.features.rollout.stages.schemas import SetPause
-from medmost_demo.channels import SIMULATOR_FLAGS
 from support.console.server import ConsoleEnv, console_env
 from support.console.users import PASSWORD
 from support.e2e.processes import (
+    ALL_CHANNELS,
     command,
     link_all_citizens,
     medmost,
@@ -140,7 +140,7 @@ async def test_task_leads_to_the_identity_comparison_and_counts_agree(
 async def test_causes_of_the_federal_channels_are_named(tmp_path: Path, browser: MonitoredBrowser) -> None:
     doctor = "11223344595"
     password = "Stand-pult-1"
-    async with simulator_process(tmp_path, people=10, arguments=list(SIMULATOR_FLAGS)) as systems:
+    async with simulator_process(tmp_path, people=10, arguments=list(ALL_CHANNELS)) as systems:
         settings = systems.folder / "systems.toml"
         signer = '"medmost_stand.doctor"'
         settings.write_text(settings.read_text().replace(signer, f'{signer}, "--except", "{doctor}"'))

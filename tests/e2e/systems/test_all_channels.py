@@ -1,46 +1,31 @@
 """РЭМД, КУ ФЭР, ФЕРЗЛ and СМЭВ 3 work together through kills, and the audit finds nothing."""
 
-from datetime import datetime
 from pathlib import Path
-from uuid import uuid4
 
 import aiohttp
 import pytest
+from benchmarks.scale.request_statuses import complete_requests
 
-from medmost.domain.values.moscow_time import MOSCOW
-from medmost_demo.channel_activity import book_visit, export
+from medmost_demo.channel_activity import book_visit
 from support.e2e.hub_client import everything_read, visits
-from support.e2e.processes import link_all_citizens, medmost, simulator_process, try_operation, until
+from support.e2e.processes import (
+    ALL_CHANNELS,
+    link_all_citizens,
+    medmost,
+    simulator_process,
+    try_operation,
+    until,
+)
 
 pytestmark = pytest.mark.slow
-SIMULATOR_FLAGS = ("--documents", "--hub", "--ferzl", "--events")
-RECEIVED, COMPLETED = 2, 3  # statuses of a request
 SETTINGS = {
     "MEDMOST_SYSTEMS__GOSUSLUGI__REMD__PATIENCE": "3",
     "MEDMOST_SYSTEMS__GOSUSLUGI__REMD__SEARCH_DAYS": "1",
 }
 
 
-async def complete_requests(emias: aiohttp.ClientSession, policy_numbers: set[str]) -> int:
-    """Mark the open requests of these patients as completed in EMIAS. Return their number."""
-    now = datetime.now(MOSCOW).isoformat(timespec="seconds")
-    title = "Услуга оказана"
-    requests = [
-        request
-        for request in await export(emias, "requests")
-        if request.get("statusId") == RECEIVED and request.get("policyNumber") in policy_numbers
-    ]
-    for request in requests:
-        entry = {"id": str(uuid4()), "statusId": COMPLETED, "title": title, "at": now}
-        status = {"statusId": COMPLETED, "statusName": title, "statusAt": now, "final": True}
-        body = request | status | {"history": [*request["history"], entry]}
-        async with emias.put(f"/stand/act/requests/{request['id']}", json=body) as response:
-            response.raise_for_status()
-    return len(requests)
-
-
 async def test_all_channels_survive_kills(tmp_path: Path) -> None:
-    async with simulator_process(tmp_path, people=30, seed=1, arguments=list(SIMULATOR_FLAGS)) as systems:
+    async with simulator_process(tmp_path, people=30, seed=1, arguments=list(ALL_CHANNELS)) as systems:
         requests = (await systems.export("emias", "requests")).values()
         trusted = {person["policy_number"] for person in await systems.citizens() if person["trusted"]}
         applicants = {request["policyNumber"] for request in requests if request.get("statusId") == 2}

@@ -35,6 +35,7 @@ from support.e2e import prefork
 from support.leak_check import PersonalData
 
 SYSTEMS = ("gosuslugi", "emias")
+ALL_CHANNELS = ("--documents", "--hub", "--ferzl", "--events")  # options of the simulator
 COLLECTIONS = (
     "organizations",
     "schedules",

@@ -40,6 +40,15 @@ def viewer_may(right: Right) -> bool:
     return viewer is not None and right in viewer.rights
 
 
+def may_know_reviews() -> bool:
+    """Return whether a response may show that a review exists (rule: doubts-get-a-review).
+
+    Its time would tell which withheld record it concerns. Any role can read what a background job stores.
+    """
+    viewer = VIEWER.get()
+    return viewer is not None and (not viewer.rights or Right.VALUES in viewer.rights)
+
+
 def disclose(view: View, *pairs: int) -> None:
     """Record that the response contains values of these pairs."""
     if pairs and (viewer := VIEWER.get()) is not None:

@@ -56,8 +56,6 @@ from medmost.i18n.labels import Label
 from medmost.i18n.names import Lang
 from medmost.logging import mask
 from medmost.operations.effects import Effect
-from medmost.operations.rights import Right
-from medmost.operations.viewer import VIEWER
 from medmost.store import settings
 from medmost.store.controls import drift, held_changes, hold_scopes, safety_stops, task_notes
 from medmost.store.controls.safety_stops import SafetyStopRow
@@ -444,14 +442,10 @@ def _describe(
 
 
 def _describe_review(tx: Transaction, app: App, task: Task, key: str) -> None:
-    """Add the clinic. The doubt says something about the patients, so a role needs access to values."""
+    """Add the doubt and the clinic."""
     clinic = reviews.clinic_of(tx, key)
     name = clinic_names(tx, app, [clinic]).get(clinic, clinic)
-    viewer = VIEWER.get()
-    may_know = viewer is not None and (
-        not viewer.rights or Right.VALUES in viewer.rights
-    )  # or it is a command
-    doubts = [cause for cause in DoubtCause if may_know and task_of(app.context, clinic, cause) == key]
+    doubts = [cause for cause in DoubtCause if task_of(app.context, clinic, cause) == key]
     task.detail = key
     for lang in _LANGUAGES:
         parts = (task.title[lang], *(DOUBT_LABELS[lang][cause] for cause in doubts), name)

@@ -9,8 +9,10 @@ from weakref import WeakKeyDictionary
 
 from medmost.domain.record import Side
 from medmost.features.daily_work.tasks import grouping
+from medmost.features.daily_work.tasks.causes import REVIEW
 from medmost.features.daily_work.tasks.grouping import TaskGroups
 from medmost.features.daily_work.tasks.schemas import TaskCounts
+from medmost.operations.viewer import may_know_reviews
 from medmost.store.records import outdated_copies
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.appointments.forwarded_bookings import forwarded_kinds
@@ -32,7 +34,8 @@ class TaskSnapshot(NamedTuple):
     expires_at: float
 
 
-_latest: WeakKeyDictionary[Engine, TaskSnapshot] = WeakKeyDictionary()
+_latest: WeakKeyDictionary[Engine, dict[bool, TaskSnapshot]] = WeakKeyDictionary()
+"""The snapshots with and without the reviews."""
 
 
 def take(tx: Transaction, engine: Engine) -> TaskSnapshot:
@@ -45,6 +48,7 @@ def take(tx: Transaction, engine: Engine) -> TaskSnapshot:
         for task in grouping.current(tx, engine.context.mappings, now)
         # A held field delays nothing there (rule: unsent-records-are-quiet).
         if not (task.key.cause in ("drift", "labels") and task.key.kind in unsent_kinds)
+        if task.key.cause != REVIEW or may_know_reviews()
     ]
     outdated = outdated_copies.count(
         tx,
@@ -56,13 +60,13 @@ def take(tx: Transaction, engine: Engine) -> TaskSnapshot:
     item_count = outdated + sum(group.size for task in tasks for group in task.groups)
     expires_at = now + min(item_count // ITEMS_PER_SECOND, MAX_AGE_SECONDS)
     snapshot = TaskSnapshot(tasks, grouping.counts(tx, tasks, now, outdated), now, expires_at)
-    _latest[engine] = snapshot
+    _latest.setdefault(engine, {})[may_know_reviews()] = snapshot
     return snapshot
 
 
 def recent(tx: Transaction, engine: Engine, *, after: float = 0.0) -> TaskSnapshot:
     """Return the latest snapshot, or a new one if it has expired or was not taken `after` a time."""
-    latest = _latest.get(engine)
+    latest = _latest.get(engine, {}).get(may_know_reviews())
     if latest is not None and after < latest.taken_at <= engine.context.clock.now() < latest.expires_at:
         return latest
     return take(tx, engine)

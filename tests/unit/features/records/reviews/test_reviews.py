@@ -12,9 +12,9 @@ from medmost.domain.record import Side
 from medmost.domain.results.findings import digest
 from medmost.domain.results.hiv_names import ASSIGNED_HIV_CODES, HIV_CODES, sentence_key
 from medmost.features.daily_work.status.unreported_values import count_unreported
+from medmost.features.daily_work.tasks import snapshot
 from medmost.features.daily_work.tasks.causes import advice_for
 from medmost.features.daily_work.tasks.schemas import ListTasks, ShowTask
-from medmost.features.daily_work.tasks.service import list_tasks
 from medmost.features.federal.documents.disclosed_service import list_disclosed
 from medmost.features.federal.documents.schemas import ListDisclosed
 from medmost.features.records.reviews.schemas import DecideReview, ListReviews
@@ -35,6 +35,7 @@ from medmost.sync.rereads.held_records import HeldRereads
 from medmost.systems.fhir.identifiers import CLINICS, SNILS
 from medmost.upgrades.result_scan import scan_page
 from support.console.server import app_of, console_env
+from support.console.server import policy as card
 from support.documents.clinic import (
     CHANNELS,
     deliver,
@@ -60,6 +61,7 @@ from support.memory.fhir_clinic import (
     ref,
 )
 from support.memory.fhir_upgrade import verify
+from support.memory.patients import result
 from support.memory.results import differences, withdraw_consent
 
 pytestmark = pytest.mark.slow
@@ -102,9 +104,12 @@ class Reviewer:
         await run(self.app, DecideReview([records[name].version for name in names], act))
         await self.settle()
 
-    async def tasks(self) -> list:
+    async def run(self, request):
         with viewed_by(Viewer("anna", frozenset({Right.VALUES}))):
-            return [task for task in await run(self.app, ListTasks()) if task.cause.startswith("review")]
+            return await run(self.app, request)
+
+    async def tasks(self) -> list:
+        return [task for task in await self.run(ListTasks()) if task.cause.startswith("review")]
 
     async def settle(self) -> None:
         await self.env.database.write(lambda tx: recheck_next_batch(tx, self.env.context))
@@ -277,16 +282,14 @@ async def test_only_one_shared_sentence_is_released_together(tmp_path) -> None:
         assert "last" in copies(env)
 
 
-async def test_task_tells_the_doubt_only_to_a_role_with_values_and_needs_a_consent(tmp_path) -> None:
+async def test_task_names_the_doubt_and_needs_a_consent(tmp_path) -> None:
     clinic = laboratory()
     put(clinic, "a", FINDING)
     async with clinic.synchronized(tmp_path) as env:
         reviewer = Reviewer(env, tmp_path)
         (task,) = await reviewer.tasks()
         assert (task.severity, "HIV" in task.title["en"]) == ("serious", True)
-        assert (await run(reviewer.app, ShowTask(task.id))).records == []
-        with viewed_by(Viewer("observer", frozenset({Right.RECORDS}))):
-            assert not re.search("HIV|ВИЧ|mention", str(await list_tasks(reviewer.app, ListTasks())))
+        assert (await reviewer.run(ShowTask(task.id))).records == []
         await withdraw_consent(env)
         assert (await reviewer.tasks(), await reviewer.records()) == ([], {})
 
@@ -319,7 +322,7 @@ async def test_unreadable_encounter_holds_new_records_until_it_can_be_read(tmp_p
         else:
             del server.records["Encounter"]["e"], server.versions["Encounter", "e"]
         await verify(clinic, env, "result")
-        assert (copies(env), await run(reviewer.app, ListTasks())) == ({"old"}, [])
+        assert (copies(env), await reviewer.run(ListTasks())) == ({"old"}, [])
         put(clinic, "new", **DURING)
         clinic.put(immunization(location=ref("Organization/clinic"), **DURING))
         await reviewer.settle()
@@ -527,3 +530,26 @@ async def test_values_without_a_report_are_counted_in_one_task(tmp_path) -> None
         clinic.put(signed_report("Observation/a", "Observation/b", id="late"))
         await count_unreported(app)
         assert await run(app, ListTasks()) == []
+
+
+async def doubted_result(server) -> None:
+    backend, number = server.backend, card(0)["policyNumber"]
+    backend.emias.put("policy", card(0))
+    await backend.synchronize()
+    await backend.link(number)
+    backend.emias.put("result", result(number, "a", conclusion=FINDING))
+    await backend.synchronize()
+
+
+async def test_role_without_values_sees_no_review_task_or_count(tmp_path, monkeypatch) -> None:
+    monkeypatch.setattr(snapshot, "ITEMS_PER_SECOND", 0.01)  # each snapshot is reused
+    async with console_env(tmp_path) as server:
+        await doubted_result(server)
+        (task,) = (await server.operate("tasks.list"))[1]
+        for role, count in (("operator", 1), ("viewer", 0), ("security", 0), ("senior", 1)):
+            async with server.browser(role) as client:
+                overview = (await client.request("GET", "/?lang=en"))[1].decode()
+                assert re.search(r"(?s)Open tasks.*?>\s*(\d+)\s*<", overview)[1] == str(count)
+                assert (await client.request("GET", "/api/v1/status"))[1]["tasks"]["open"] == 0
+                assert (task["id"] in str(await client.request("GET", "/api/v1/tasks"))) == bool(count)
+                assert ((await client.request("GET", f"/api/v1/tasks/{task['id']}"))[0] == 200) == bool(count)

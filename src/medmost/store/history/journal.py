@@ -310,6 +310,7 @@ def newest(
     before: float | None = None,
     since: float = 0.0,
     by_people: bool = False,
+    with_reviews: bool = False,
     limit: int = 50,
 ) -> list[str]:
     """Return the entries of all writers that match the filters, newest first.
@@ -319,6 +320,7 @@ def newest(
         viewed: Return only the views of these pairs.
         before: Return only entries that are older than this time.
         by_people: Return only actions that users performed.
+        with_reviews: Include the decisions about doubted records, whose times identify those records.
     """
     filters = [
         _Filter(f"{column} = ?", (value,), "entry LIKE ? ESCAPE '!'", (_pattern(f'"{column}":', value),))
@@ -340,7 +342,8 @@ def newest(
     if by_people:
         automatic = _pattern('"actor":', SYSTEM_ACTOR)
         filters += [_HAS_ACTOR, _Filter("actor != ?", (SYSTEM_ACTOR,), "entry NOT LIKE ?", (automatic,))]
-    return _matching(tx, filters, since, before if before is not None else LATEST, limit)
+    before = before if before is not None else LATEST
+    return _matching(tx, filters, since, before, limit, with_reviews=with_reviews)
 
 
 def stored_time(tx: Transaction, writer: str, seq: int) -> float:
@@ -351,8 +354,8 @@ def stored_time(tx: Transaction, writer: str, seq: int) -> float:
 
 
 def with_actor(tx: Transaction, since: float, limit: int, before: float = LATEST) -> list[str]:
-    """Return the entries of a period that have an actor, newest first."""
-    return _matching(tx, [_HAS_ACTOR], since, before, limit)
+    """Return the entries of a period that have an actor, newest first, without the reviews."""
+    return _matching(tx, [_HAS_ACTOR], since, before, limit, with_reviews=False)
 
 
 class _Filter(NamedTuple):
@@ -373,7 +376,13 @@ def _pattern(member: str, value: str) -> str:
 
 
 def _matching(
-    tx: Transaction, filters: Sequence[_Filter], since: float, before: float, limit: int
+    tx: Transaction,
+    filters: Sequence[_Filter],
+    since: float,
+    before: float,
+    limit: int,
+    *,
+    with_reviews: bool,
 ) -> list[str]:
     """Return the newest entries that match all filters.
 
@@ -387,7 +396,8 @@ def _matching(
         return tx.execute(query, (since, before, *values, limit))
 
     rows = select(
-        [filter_.indexed for filter_ in filters],
+        [filter_.indexed for filter_ in filters]
+        + ([] if with_reviews else ["substr(act, 1, 7) != 'review.'"]),
         [value for filter_ in filters for value in filter_.indexed_values],
     ).fetchall()
     if filters:

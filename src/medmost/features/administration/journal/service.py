@@ -29,6 +29,7 @@ from medmost.features.administration.journal.schemas import (
 )
 from medmost.features.common.service import append_journal_entry
 from medmost.files.access import reason
+from medmost.operations.viewer import may_know_reviews
 from medmost.store import erasure
 from medmost.store.history import journal
 from medmost.store.history.journal_chain import ChainPage, ChainRange, ConfirmedHead
@@ -61,7 +62,14 @@ async def list_journal(app: App, request: ListJournal) -> JournalPage:
     def newest(tx: Transaction, since: float, before: float | None, count: int) -> list[Any]:
         own = None if request.patient is None else _pairs_of_patient(tx, request.patient)
         lines = journal.newest(
-            tx, **filters, viewed=own, before=before, since=since, by_people=request.by_people, limit=count
+            tx,
+            **filters,
+            viewed=own,
+            before=before,
+            since=since,
+            by_people=request.by_people,
+            with_reviews=may_know_reviews(),
+            limit=count,
         )
         entries = [_without_reason(orjson.loads(line)) for line in lines]
         for entry in entries:

@@ -43,7 +43,8 @@ async def list_reviews(app: App, request: ListReviews) -> ReviewPage:
         ids = reviews.page(tx, _LISTS[request.state], request.task, request.after, PAGE_SIZE + 1)
         cases = _cases(WorkingSet(tx, app.context), ids[:PAGE_SIZE])
         records = [_describe(app, *entry) for entry in cases if entry[1].state in _LISTS[request.state]]
-        disclose(View.RECORD, *(record.pair for record in records))
+        # Staff open other records one at a time, so `View.RECORD` would identify this page in the journal.
+        disclose(View.LIST, *(record.pair for record in records))
         return ReviewPage(records, ids[PAGE_SIZE - 1] if len(ids) > PAGE_SIZE else None)
 
     return await app.database.read(read)

@@ -553,3 +553,16 @@ async def test_role_without_values_sees_no_review_task_or_count(tmp_path, monkey
                 assert (await client.request("GET", "/api/v1/status"))[1]["tasks"]["open"] == 0
                 assert (task["id"] in str(await client.request("GET", "/api/v1/tasks"))) == bool(count)
                 assert ((await client.request("GET", f"/api/v1/tasks/{task['id']}"))[0] == 200) == bool(count)
+
+
+async def test_journal_and_shift_report_show_no_decision_to_a_role_without_values(tmp_path) -> None:
+    async with console_env(tmp_path) as server:
+        await doubted_result(server)
+        reviewer = Reviewer(server.backend, tmp_path)
+        (record,) = (await reviewer.run(ListReviews())).records
+        await reviewer.run(DecideReview([record.version], "withhold"))
+        assert "review.withhold" in str(await server.operate("journal.page"))
+        async with server.browser("security") as client:
+            for path in ("/api/v1/journal", "/api/v1/journal?act=review.withhold", "/api/v1/shift"):
+                status, body = await client.request("GET", path)
+                assert (status, re.findall(r"review\.|record\.view", str(body))) == (200, [])

@@ -4,6 +4,7 @@ from medmost.domain.pair import Pair
 from medmost.domain.reads import rereads
 from medmost.domain.reads.rereads import Verdict
 from medmost.domain.reads.restores import compare_times, has_gone_back
+from medmost.domain.reasons import is_restricted
 from medmost.domain.record import Side
 from medmost.domain.states import Loss
 from medmost.store import settings
@@ -39,7 +40,7 @@ def find_loss(
         return None if _has_lost_its_basis(work, row, assessment) else Loss.DELETION
     if assessment.verdict not in (Verdict.SUSPECTED, Verdict.CONFIRMED):
         return None
-    if state.restricted and not record.reading.restricted:
+    if is_restricted(row.pair) and record.reading.strictness < state.strictness:
         return Loss.RESTRICTION
     if is_for_other_patient(work, row, record):
         return Loss.PATIENT

@@ -152,6 +152,20 @@ async def test_a_tasks_title_names_the_lost_restriction_first(site):
     assert "lost a restriction and 1 more" in task["title"]["en"]
 
 
+async def test_a_lost_doubt_is_listed_like_a_lost_restriction(site):
+    ref = site.clinic.put("result", result(ANNA, "one"))
+    await site.env.synchronize()
+    restore = site.clinic.back_up()
+    site.clinic.edit("result", ref, conclusion="Антитела к ВИЧ обнаружены.")
+    await site.env.synchronize()
+    restore()
+    assert plans((await site.run("audit", kind="result"))[1]) == ["person lost_restriction"]
+    await repair(site, kind="result")
+    assert [
+        task["detail"] for task in (await site.run("tasks.list"))[1] if "went_back" in task["causes"]
+    ] == ["restriction"]
+
+
 async def test_a_restricted_result_that_is_restricted_in_the_backup_is_no_finding(site):
     ref = site.clinic.put("result", result(ANNA, "one") | {"confidentialityCode": "R"})
     await site.env.synchronize()

@@ -190,7 +190,9 @@ def _entry(work: WorkingSet, row: PairRow, case: Case) -> Entry | None:
         )
         if is_unsent or (work.is_past(pair.kind, case.fields) and not pair.gosuslugi.incarnation):
             return None
-    elif not (case.doubts or causes) or (pair.result.keeps_copy and causes.issubset(UNREADABLE)):
+    elif not (case.doubts or causes):
+        return None
+    elif pair.result.keeps_copy and causes.issubset(UNREADABLE) and not undelivered_edits(pair.emias):
         return None  # a lost permission would otherwise list every copy
     cause = next((cause for cause in DoubtCause if cause in causes), DoubtCause.CHANGED)
     awaits_read = case.state in UNDECIDED and not causes.isdisjoint(UNREADABLE)

@@ -339,6 +339,23 @@ async def test_unreadable_encounter_holds_new_records_until_it_can_be_read(tmp_p
         assert env.gosuslugi.refs("vaccination")
 
 
+@pytest.mark.parametrize("edit", [{"resultsInterpreter": None}, {"status": "cancelled"}])
+async def test_change_that_waits_for_an_unreadable_encounter_has_a_task(tmp_path, edit) -> None:
+    register, clinic = Register(), laboratory()
+    clinic.put(ENCOUNTER)
+    put(clinic, "a", **DURING)
+    async with clinic.synchronized(tmp_path, to_remd(register, tmp_path), channels=CHANNELS) as env:
+        await sign_all(env, tmp_path)
+        await register.work()
+        reviewer = Reviewer(env, tmp_path)
+        del clinic.server.records["Encounter"]["e"], clinic.server.versions["Encounter", "e"]
+        await verify(clinic, env, "result")
+        assert await reviewer.records() == {}
+        put(clinic, "a", **DURING | edit)
+        await reviewer.settle()
+        assert set(await reviewer.records()) == {"a"}
+
+
 OTHER_SNILS = {"system": SNILS, "value": "08765430300"}
 
 

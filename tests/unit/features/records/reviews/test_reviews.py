@@ -189,6 +189,27 @@ async def test_exemption_needs_known_codes_and_no_text(tmp_path, members) -> Non
         assert (copies(env), set(await Reviewer(env, tmp_path).records())) == ({"exempt"}, {"held"})
 
 
+@pytest.mark.parametrize(
+    "members",
+    [
+        {"presentedForm": [{"url": "https://lk.example/1", "title": "Антитела к ВИЧ"}]},
+        {"presentedForm": [{"url": "https://lk.example/hiv.pdf"}]},
+        {"media": [{"comment": FINDING, "link": {"display": "Блот"}}]},
+        {"category": [coded("LAB"), {"text": "Диагностика ВИЧ"}]},
+        {"result": [ref("Observation/a") | {"display": "Антитела к ВИЧ"}]},
+        {"row": observation(valueString="есть", method={"text": "ИФА ВИЧ"})},
+        {"row": observation(valueCodeableConcept={"text": "есть", "coding": [{"display": FINDING}]})},
+    ],
+)
+async def test_mention_that_no_field_shows_is_a_doubt(members) -> None:
+    clinic = laboratory()
+    put(clinic, "a", **members)
+    doc = (await clinic.record("result", "a")).doc
+    (doubt,) = MAPPINGS["result"].read(Side.EMIAS, doc).doubts
+    listed = with_in_person_services(MAPPINGS, [], [doubt.subject])
+    assert (doubt.cause, listed["result"].read(Side.EMIAS, doc).doubts) == ("mention", ())
+
+
 @pytest.mark.parametrize("listed", [[], ["A26.06.049"]])
 async def test_code_that_the_clinic_has_listed_withholds_on_an_order(tmp_path, listed) -> None:
     clinic = laboratory()

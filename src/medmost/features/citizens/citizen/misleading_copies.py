@@ -8,7 +8,7 @@ import msgspec
 from medmost.domain.kinds import Ending
 from medmost.domain.reasons import BLOCKING, RESTRICTING, WRONG_COPY, Reason
 from medmost.domain.states import Presence
-from medmost.domain.visibility import Visibility, is_ended_document, shows_wrong_copy
+from medmost.domain.visibility import Visibility, is_ended_document, is_outdated, shows_wrong_copy
 from medmost.features.citizens.citizen import history
 from medmost.features.citizens.citizen.policies import PolicyChoice
 from medmost.features.citizens.citizen.receipts import Receipt
@@ -65,9 +65,9 @@ def misleading_copies(
     patient = links.patient_index(context.cipher, number)
     for row in _candidates(work, patient):
         kind = context.declared_kind(row.pair.kind)
-        is_outdated = is_copy_outdated(work, row)
+        differs = is_copy_outdated(work, row)
         move = row.pair.booking.move
-        if not (is_outdated or move or history.is_shown_as_canceled(kind, row.pair)):
+        if not (differs or move or history.is_shown_as_canceled(kind, row.pair)):
             continue
         decision = served_visibility(work, row, viewer=viewer)
         if is_listed and decision.may_disclose:
@@ -115,7 +115,8 @@ def _is_untrue(context: Context, row: PairRow, decision: Visibility) -> bool:
     if reasons & _UNTRUE:
         return True
     if reasons & RESTRICTING and not reasons & {Reason.DELETED, Reason.CANCELLED}:
-        return False
+        # A correction that awaits a review leaves an old value on display, like any other that is held.
+        return pair.emias.is_doubted and pair.result.review is None and is_outdated(pair, kind)
     # The old values of a deleted result stay on display until its doctor has signed the canceling version.
     if kind.ending is Ending.VERSION and decision.is_copy_retracted:
         return True

@@ -18,6 +18,7 @@ from medmost.features.citizens.links.schemas import ConfirmLink, ListLinks
 from medmost.features.daily_work.tasks.schemas import ListTasks, ShowLetter, WriteLetter
 from medmost.features.reconciliation.audit.compare import audit
 from medmost.features.records.pairs.schemas import ReleasePair, ShowCard
+from medmost.features.records.reviews.schemas import DecideReview, ListReviews
 from medmost.operations.effects import Damage, as_channels_do
 from medmost.store.channels import documents
 from medmost.store.records import pairs
@@ -226,6 +227,20 @@ async def test_withdrawn_document_is_registered_again_when_its_result_returns(si
     site.env.emias.edit("result", site.ref, confidentialityCode="NOPAT")
     await site.wait()
     assert (await site.letter()).count("REMD number") == 1
+
+
+async def test_citizen_is_warned_while_a_doubted_correction_outdates_a_document(site):
+    footer = "Результат теста на ВИЧ сообщает врач."
+    original = site.env.emias.doc("result", site.ref).get("conclusion") or ""
+    site.env.emias.edit("result", site.ref, conclusion=f"{original}\n{footer}")
+    await site.wait()
+    assert await site.warnings() == []
+    site.env.emias.edit("result", site.ref, conclusion=f"Анемия. {footer}")
+    await site.wait()
+    assert len(await site.warnings()) == 1
+    (record,) = (await run(site.app, ListReviews())).records
+    await run(site.app, DecideReview([record.version], "withhold"))
+    assert await site.warnings() == []
 
 
 async def test_waiting_document_keeps_its_age(site):

@@ -604,3 +604,19 @@ async def test_journal_and_shift_report_show_no_decision_to_a_role_without_value
             for path in ("/api/v1/journal", "/api/v1/journal?act=review.withhold", "/api/v1/shift"):
                 status, body = await client.request("GET", path)
                 assert (status, re.findall(r"review\.|record\.view", str(body))) == (200, [])
+
+
+async def test_signature_does_not_register_a_result_whose_sentence_is_no_longer_standard(tmp_path) -> None:
+    register, clinic = Register(), laboratory()
+    for name in "abc":
+        put(clinic, name, FOOTER)
+    async with clinic.synchronized(tmp_path, to_remd(register, tmp_path), channels=CHANNELS) as env:
+        reviewer = Reviewer(env, tmp_path)
+        await reviewer.decide("standard", "a", "b")
+        unsigned = await waiting(env)
+        version = (await reviewer.records("released"))["a"].version
+        await reviewer.run(DecideReview([version], "forget"))  # the other two are not planned again yet
+        for document in await waiting(env):
+            await sign(env, document, await signature(tmp_path, document.contents.file))
+        await deliver(env)
+        assert (len(unsigned), len(register.received)) == (4, 1)

@@ -620,3 +620,17 @@ async def test_signature_does_not_register_a_result_whose_sentence_is_no_longer_
             await sign(env, document, await signature(tmp_path, document.contents.file))
         await deliver(env)
         assert (len(unsigned), len(register.received)) == (4, 1)
+
+
+async def test_queued_result_is_not_sent_after_its_sentence_is_no_longer_standard(tmp_path) -> None:
+    clinic = laboratory()
+    for name in "abc":
+        put(clinic, name, FOOTER)
+    async with clinic.synchronized(tmp_path) as env:
+        reviewer = Reviewer(env, tmp_path)
+        records = await reviewer.records()
+        await reviewer.run(DecideReview([records[name].version for name in "ab"], "standard"))
+        await env.database.write(lambda tx: recheck_next_batch(tx, env.context))
+        released = await reviewer.records("released")
+        await reviewer.run(DecideReview([released["a"].version], "forget"))
+        assert (set(released), copies(env)) == (set("abc"), set("ab"))

@@ -9,6 +9,7 @@ from collections.abc import Callable, Collection, Iterable
 from typing import Literal
 
 from medmost.domain.record import Doc, Reading
+from medmost.systems.adapter.record import ADDED
 from medmost.systems.fhir.graph import Lookup, Normalized
 from medmost.systems.fhir.normalize import keep_doubted, keep_withheld, restrictions_of
 
@@ -37,7 +38,8 @@ class ResultOrigins:
         causes = []
         earlier = stored & self._keys("restricts", self._origins)
         whole = read(self._record.doc)
-        suspects = self._origins.items() if whole.strictness else ()
+        is_exempt = "has_only_coded_rows" in self._record.doc.get(ADDED, {})  # it may yet gain a comment
+        suspects = self._origins.items() if whole.strictness or is_exempt else ()
         readings = {key: read(restrictions_of(found)) for key, found in suspects if found}
         if whole.restricted:
             causes = [key for key, reading in readings.items() if reading.restricted]

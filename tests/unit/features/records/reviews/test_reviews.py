@@ -330,6 +330,21 @@ async def test_deleted_order_does_not_end_a_review(tmp_path) -> None:
         assert copies(env) == {"a"}
 
 
+async def test_deleted_order_counts_when_an_exempt_result_gains_a_conclusion(tmp_path) -> None:
+    clinic = laboratory()
+    clinic.put(HIV_ORDER)
+    put(clinic, "a", **ORDERED)
+    async with clinic.synchronized(tmp_path, load_dictionaries) as env:
+        reviewer = Reviewer(env, tmp_path)
+        clinic.server.remove("ServiceRequest", "s")
+        await verify(clinic, env, "result")
+        assert (copies(env), await reviewer.tasks()) == ({"a"}, [])
+        put(clinic, "a", "Обнаружены.", **ORDERED)
+        await env.synchronize()
+        await verify(clinic, env, "result")
+        assert ("Обнаружены" in str(clinic.sent), set(await reviewer.records())) == (False, {"a"})
+
+
 @pytest.mark.parametrize("is_whole_type", [True, False])
 async def test_unreadable_encounter_holds_new_records_until_it_can_be_read(tmp_path, is_whole_type) -> None:
     clinic = laboratory()

@@ -152,7 +152,7 @@ async def test_file_has_the_rows_of_the_page(env: ConsoleEnv, lang: str, delimit
     await record_event(env, 0, "brake", "emias", "policy", "MM-BRAKE-DELETES")
     await env.operate("pause", kind="visit", paused=True, actor="boris", reason="сверяем")
     async with env.browser("clerk") as client:
-        for period, row_count in ((f"month={monthly_counts.month_of(now)}", 26), ("hours=8", 4)):
+        for period, row_count in ((f"month={monthly_counts.month_of(now)}", 28), ("hours=8", 4)):
             page = (await client.request("GET", f"/shift?{period}&lang={lang}"))[1].decode()
             file = (await client.request("GET", f"/shift?{period}&lang={lang}&format=csv"))[1]
             rows = list(csv.reader(file.decode("utf-8-sig").splitlines(), delimiter=delimiter))

@@ -18,11 +18,13 @@ from medmost.sync.pairs.appointments.absent_doctors import track_absences
 from medmost.sync.pairs.appointments.slot_copies import recheck_affected_slots
 from medmost.sync.pairs.consents.authorization import Access, authorize
 from medmost.sync.pairs.context import Context
+from medmost.sync.pairs.document_cards import request_comparison
 from medmost.sync.pairs.patients import lost_reports
 from medmost.sync.pairs.patients.erased_pairs import is_erased
 from medmost.sync.pairs.patients.owners import related_numbers
 from medmost.sync.pairs.patients.policy_changes import expedite_checks
 from medmost.sync.pairs.patients.policy_identity import snapshot
+from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.results.reviews import keeps_signature
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.sync.stops import safety_stops
@@ -50,6 +52,7 @@ def finish(work: UnitOfWork, **entry: object) -> None:
     recheck_affected_slots(work, rows)
     changes = _changed_policies(work, [row for row in rows if row.patient_index])
     _review_identities(work, rows, changes, new_numbers)
+    _compare_unlinked_cards(work, changes)
     if has_new_versions:
         postpone.release_children(work)
     policies = [row for row in rows if row.pair.is_policy]
@@ -138,6 +141,20 @@ def _review_identities(
     else:
         _save(review)
     work.due_sides |= review.due_sides
+
+
+def _compare_unlinked_cards(work: UnitOfWork, changes: Changes) -> None:
+    """Compare changed cards with the documents that were registered before their consents ended."""
+    edited = [work.rows[id_].patient_index for id_, before in changes.items() if before]
+    if not (edited and work.context.document_kinds):
+        return
+    review = UnitOfWork(work.tx, work.context, "link.review", work.correlation)
+    unlinked = [review.group(number) for number in edited if number and not review.linked(number)]
+    if rows := request_comparison(review, set[bytes]().union(*unlinked)):
+        for row in rows:
+            replan(review, row)
+        _save(review)
+        work.due_sides |= review.due_sides
 
 
 def _changed_policies(work: UnitOfWork, rows: list[PairRow]) -> Changes:

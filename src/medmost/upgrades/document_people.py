@@ -16,13 +16,13 @@ BATCH_SIZE: Final = 200
 
 
 def convert(tx: Transaction, context: Context, after: int) -> int | None:
-    """Compare a batch of documents. Those of a patient without a link are compared after the next one."""
+    """Compare a batch of documents. Without a link, no doctor is asked, so the letter needs no hold."""
     ids = documents.pairs_after(tx, after, BATCH_SIZE)
     work = UnitOfWork(tx, context, READ.action)
     for row in work.open_pairs(sorted(set(ids))):
         is_open = row.pair.kind in context.mappings and row.pair.emias.ref and not row.pair.retraction
-        if is_open and work.linked(row.patient_index) and has_other_snils(work, row):
-            row.pair.result.card_check = CardCheck.HELD
+        if is_open and has_other_snils(work, row):
+            row.pair.result.card_check = CardCheck.HELD if work.linked(row.patient_index) else CardCheck.DUE
             replan(work, row)
     finish(work)
     return ids[-1] if len(ids) == BATCH_SIZE else None

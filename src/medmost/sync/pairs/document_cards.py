@@ -1,6 +1,6 @@
 """Let a registered document follow its patient's card (rule: document-follows-card).
 
-A card is compared only after the review of its link has accepted it.
+A linked card is compared only after the review of its link has accepted it.
 """
 
 from collections.abc import Iterator
@@ -70,6 +70,15 @@ def has_other_snils(work: WorkingSet, row: PairRow) -> bool:
     return any(_SNILS in names for names in _differences(work, row))
 
 
+def _had_mistyped_snils(work: WorkingSet, row: PairRow) -> bool:
+    """Return whether a card has changed only its SNILS since a registration.
+
+    After a withdrawal of consent, no officer reviews the card, so any other change may mean another person.
+    """
+    card = current_card(work.tx, work.context, row.patient_index)
+    return card is not None and not card.pair.holds and (_SNILS,) in _differences(work, row)
+
+
 def is_under_other_person(work: WorkingSet, row: PairRow) -> bool:
     """Return whether a record must leave its set of documents, and end a comparison that finds nothing.
 
@@ -81,8 +90,11 @@ def is_under_other_person(work: WorkingSet, row: PairRow) -> bool:
     if not (is_erased_set or pair.result.card_check is CardCheck.DUE):
         return False
     is_document = work.context.declared_kind(pair.kind).ending is Ending.VERSION
-    if not (is_document and pair.emias.ref and work.linked(row.patient_index)):
+    if not (is_document and pair.emias.ref):
         return False
+    if not work.linked(row.patient_index):
+        pair.result.card_check = None  # a new link compares the card again
+        return not is_erased_set and _had_mistyped_snils(work, row)
     if pair.emias.is_unread or not WITHHOLDING.isdisjoint(reasons_of(pair)):
         return False
     differences = _differences(work, row)

@@ -14,7 +14,7 @@ from medmost.domain.record import Observation, Side
 from medmost.features.administration.erasure.schemas import ErasePerson
 from medmost.features.administration.erasure.service import erase_person
 from medmost.features.citizens.links.create import LinkRequest, open_link
-from medmost.features.citizens.links.schemas import ConfirmLink, ListLinks
+from medmost.features.citizens.links.schemas import ConfirmLink, ListLinks, RevokeLink
 from medmost.features.daily_work.tasks.schemas import ListTasks, ShowLetter, WriteLetter
 from medmost.features.reconciliation.audit.compare import audit
 from medmost.features.records.pairs.schemas import ReleasePair, ShowCard
@@ -316,6 +316,30 @@ async def test_document_under_another_snils_is_withdrawn_and_registered_anew(sit
     await site.sign()
     assert (site.versions(), await site.served()) == ([[1], [1]], [False, True])
     assert (await site.letter()).count("REMD number") == 1
+
+
+@pytest.mark.parametrize("is_upgrade", [False, True])
+@pytest.mark.parametrize(
+    ("values", "tasks"),
+    [({}, ["not_withdrawn"]), ({"firstName": "Алла", "birthDate": "1951-02-03"}, ["quarantined"])],
+    ids=["corrected", "another person"],
+)
+async def test_snils_that_is_corrected_after_a_withdrawal_of_consent(
+    site, monkeypatch, values, tasks, is_upgrade
+):
+    (link,) = await run(site.app, ListLinks())
+    await run(site.app, RevokeLink(link.id))
+    with monkeypatch.context() as patch:
+        if is_upgrade:
+            patch.setattr("medmost.sync.commit.request_comparison", lambda *_: [])
+        site.env.emias.edit("policy", *site.env.emias.refs("policy"), snils="200-300-401 49", **values)
+        await site.wait()
+    if is_upgrade:
+        assert "not_withdrawn" not in await site.tasks()
+        await site.env.database.write(lambda tx: document_people.convert(tx, site.env.context, 0))
+        await site.wait()
+    assert await site.tasks() == tasks
+    assert await remd.waiting(site.env) == []
 
 
 @pytest.mark.parametrize(

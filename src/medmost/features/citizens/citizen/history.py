@@ -9,7 +9,7 @@ from medmost.domain.appointments.values import is_reported_move
 from medmost.domain.kinds import Kind
 from medmost.domain.pair import Pair
 from medmost.domain.patients.identity import Person
-from medmost.domain.reasons import NO_FIRST_COPY, Reason, reasons_of
+from medmost.domain.reasons import NO_FIRST_COPY, Reason, reasons_of, rejection_of
 from medmost.domain.record import POLICY, Fields, Side
 from medmost.domain.results.canceled_results import as_shown, is_canceled_result
 from medmost.domain.rollout.stages import Stage
@@ -350,7 +350,8 @@ def _delivery_status(
         unsent = "recalled" if Reason.RECALLED in reasons else "not_connected"
         held = _BY_PAIR_STATE.get(row.state, unsent)
         # medmost's own check has stopped the document, so REMD has not seen it.
-        is_stopped = held == "refused" and pair.rejection and pair.rejection.code.startswith("MM-DOC-")
+        rejection = rejection_of(pair) if held == "refused" else None
+        is_stopped = rejection is not None and rejection.code.startswith("MM-DOC-")
         return "invalid" if is_stopped else held, sent_at
     if row.state == PairState.IN_SYNC:
         if pair.emias.presence != Presence.HERE:

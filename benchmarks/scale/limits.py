@@ -54,8 +54,9 @@ MAY_REPEAT: Final = (
     ),
     Exemption(
         "operation person.erase",
-        "INSERT INTO erased_record|FROM bulk|SELECT DISTINCT patient_index FROM conflict",
-        "an erasure lists each record of its patient, and checks each stored bulk proposal",
+        r"INSERT INTO erased_record|FROM document WHERE pair = \?|FROM bulk"
+        "|SELECT DISTINCT patient_index FROM conflict",
+        "an erasure lists each record and document of its patient, and checks each stored bulk proposal",
     ),
     Exemption(
         "operation key.rotate",

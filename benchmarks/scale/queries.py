@@ -42,6 +42,7 @@ def _arguments() -> dict[str, list[Any]]:
         "refs": [["unknown"]],
         "ids": [[1]],
         "keys": [[b"unknown"]],
+        "patients": [[b"unknown"]],
     }
 
 

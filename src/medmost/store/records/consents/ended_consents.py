@@ -97,7 +97,7 @@ def add(tx: Transaction, marks: Iterable[str], at: float) -> None:
     tx.executemany(
         "INSERT INTO consent_mark (mark, at) VALUES (?,?) "
         "ON CONFLICT (mark) DO UPDATE SET at = excluded.at WHERE consent_mark.at < excluded.at",
-        [(mark, at) for mark in sorted(marks)],
+        [(mark, at) for mark in sorted(set(marks))],
     )
 
 

@@ -28,6 +28,7 @@ from medmost.sync.matching import previous_pairs
 from medmost.sync.matching.link_checks import review_next_batch
 from medmost.sync.matching.link_extension import compare_linked, search_next_batch
 from medmost.sync.pairs.context import Context
+from medmost.sync.pairs.document_cards import request_comparison
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.sync.rereads import quarantine
@@ -59,6 +60,7 @@ def close_link(
     if patient is None:
         return False
     work = UnitOfWork(tx, context, "link.revoke")
+    request_comparison(work, set(work.group(patient)))  # a corrected card may still have awaited its review
     for row in work.personal_records(work.group(patient)):
         replan(work, row)
     delete_medical_values(work, work.group(patient))

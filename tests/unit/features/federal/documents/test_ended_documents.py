@@ -318,6 +318,16 @@ async def test_document_under_another_snils_is_withdrawn_and_registered_anew(sit
     assert (await site.letter()).count("REMD number") == 1
 
 
+async def test_consent_that_is_withdrawn_before_a_corrected_snils_is_reviewed(site):
+    site.env.emias.edit("policy", *site.env.emias.refs("policy"), snils="200-300-401 49")
+    await site.wait()
+    (link,) = await run(site.app, ListLinks(state="suspended"))
+    assert "not_withdrawn" not in await site.tasks()
+    await run(site.app, RevokeLink(link.id))
+    await site.wait()
+    assert "not_withdrawn" in await site.tasks()
+
+
 @pytest.mark.parametrize("is_upgrade", [False, True])
 @pytest.mark.parametrize(
     ("values", "tasks"),

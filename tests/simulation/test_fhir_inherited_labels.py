@@ -11,6 +11,7 @@ from support.memory.fhir_clinic import coded, immunization, observation, patient
 COUNT = 30
 """More records than a safety stop or a field hold tolerates."""
 NOTICED_SECONDS = 4500
+ORDER = {"resourceType": "ServiceRequest", "id": "s"}
 STRANGER = "7752410895000045"
 
 
@@ -39,7 +40,7 @@ def put(site, *resources):
 
 def fill(site):
     put(site, encounter(), vaccination(), *(result(f"r{n}") for n in range(COUNT)))
-    put(site, {"resourceType": "ServiceRequest", "id": "s"})
+    put(site, ORDER)
     site.command("sync")
     assert shown(site) == (COUNT, 1)
 
@@ -82,6 +83,7 @@ def test_label_that_is_added_or_removed_later_reaches_the_records(tmp_path, type
 def test_doctors_can_release_two_encounters_at_once(tmp_path):
     names = ("a", "b")
     with installation(tmp_path, "fhir") as site:
+        put(site, ORDER)
         for name in names:
             put(site, encounter(name, **label("V")), result(name, encounter=ref(f"Encounter/{name}")))
         site.command("sync")
@@ -94,6 +96,7 @@ def test_doctors_can_release_two_encounters_at_once(tmp_path):
 def test_encounters_that_lose_their_labels_in_one_transaction_hold_only_their_records(tmp_path):
     names = [f"e{n}" for n in range(6)]
     with installation(tmp_path, "fhir") as site:
+        put(site, ORDER)
         for name in names:
             put(site, encounter(name, **label("V")), result(name, encounter=ref(f"Encounter/{name}")))
         put(site, encounter(), result("plain"))
@@ -185,8 +188,11 @@ def test_standalone_copies_stay_current_after_the_option_is_turned_off(tmp_path)
             sum("987654" in str(site.portal.doc("results", id_)) for id_ in site.portal.live_refs("results"))
             == 1
         )
-        (task,) = site.run(lambda: tasks(site))
-        assert "waits for its report" in str(task)
+        held, unreported = sorted(
+            map(str, site.run(lambda: tasks(site))), key=lambda task: "unreported" in task
+        )
+        assert "waits for its report" in held
+        assert "no report for over a day" in unreported
         site.command("audit", repair=True)
         assert set(site.copies()) == {"kept", "edited"}
         site.configure_fhir("standalone_observations: true")

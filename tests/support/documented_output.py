@@ -64,6 +64,7 @@ def assert_start_screen(text: str, printed: str) -> None:
         return [word for word in screen.split() if not re.search(r"/|moskvich|Demo-", word)]
 
     (example,) = examples(text)
-    expected = static_words(example.output.rstrip().removesuffix("…"))
-    assert expected
-    assert " ".join(expected) in " ".join(static_words(printed)), printed
+    for part in example.output.rstrip().removesuffix("…").split("\n…\n"):
+        expected = static_words(part)
+        assert expected
+        assert " ".join(expected) in " ".join(static_words(printed)), printed

@@ -49,7 +49,8 @@ async def test_showcase_citizen_sees_records_only_after_linking(tmp_path: Path) 
         assert re.findall(".*[А-я].*", re.sub(r"«[^»]*»", "", output)) == [
             "По-русски: MEDMOST_LANG=ru medmost demo"
         ]
-        assert_start_screen(read_guide("index"), output.replace("medmost demo", "make demo"))
+        as_make = output.replace("medmost demo --", "make demo ARGS=--").replace("medmost demo", "make demo")
+        assert_start_screen(read_guide("index"), as_make)
         staff, showcase, *others = re.findall(r"(\S+) / Demo-", output)
         assert (staff, others) == ("operator", ["registrar", "operator"])
         linked = re.findall(r"(moskvich\d+) /", (tmp_path / "demo" / "logins.txt").read_text())[0]

@@ -178,7 +178,7 @@ async def test_reload_of_an_older_tab_leaves_the_active_one_signed_in(env: Envir
     for tab in (older, page):
         await tab.goto(env.systems.console + "/link?lang=ru")
     await page.get_by_role("link", name="Войти через Госуслуги").click()
-    await sign_in_with_esia(page, (await adults(env.systems))[0])
+    await sign_in_with_esia(page, (await adults(env.systems))[10])
     await expect(page.get_by_role("heading", name="Мои полисы")).to_be_visible()
     await older.reload()
     await expect(older.get_by_role("link", name="Войти через Госуслуги")).to_be_visible()

@@ -274,7 +274,8 @@ async def book_and_cancel(site: Site, page: Page) -> None:
 
 async def causes(site: Site) -> list[str]:
     await try_operation(site.systems, "sync")
-    return [cause for task in await run_operation(site.systems, "tasks.list") for cause in task["causes"]]
+    _, tasks = await try_operation(site.systems, "tasks.list")
+    return [cause for task in tasks for cause in task["causes"]]
 
 
 async def book_and_move(site: Site, page: Page) -> None:

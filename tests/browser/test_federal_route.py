@@ -333,7 +333,9 @@ async def test_guides_lead_from_an_empty_directory_to_a_result_and_a_booking(
             assert code == (line in unfinished), f"{line}\n{output}"
             unfinished.discard(line)
             if line == "medmost check":
-                assert re.search(r"предупреждений: [0-3],", output), output
+                warnings = set(re.findall(r"(?m)^! (\S+)", output))
+                # The guide adds an operator in the console, which this walk omits.
+                assert len(warnings - {"MM-CHECK-REVIEWER"}) <= 3, output
 
         citizen = await browser.page()
         await link_policy(site, citizen)

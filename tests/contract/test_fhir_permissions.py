@@ -19,20 +19,21 @@ async def test_denied_order_holds_only_its_own_results() -> None:
     async with open_fhir_harness() as remote:
         subject = ref(f"Patient/{(await remote.some_policy()).ref}")
         expected = {}
-        for id_, problems in ((allowed, []), (denied, ["ServiceRequest"])):
+        for id_ in (allowed, denied):
             number = {"system": "urn:orders", "value": id_}
             await remote.store({"resourceType": "ServiceRequest", "id": id_, "identifier": [number]})
             links = {f"{id_}-literal": ref(f"ServiceRequest/{id_}"), f"{id_}-logical": {"identifier": number}}
             for name, link in links.items():
                 await remote.store(report(id=name, subject=subject, conclusion="Норма", basedOn=[link]))
-                expected[name] = problems
+                expected[name] = id_ == denied
         remote.deny(f"ServiceRequest/{denied}")
         system = remote.adapter()
         with pytest.raises(Refused):
             await system._client.search_any("ServiceRequest", "_id", [allowed, denied], PER_REQUEST)
         docs = {r.ref: r.doc async for page in system.changes("result", None) for r in page.observations}
     readings = {name: KINDS["result"].read(Side.EMIAS, docs[name]) for name in expected}
-    assert {name: [p.field for p in reading.problems] for name, reading in readings.items()} == expected
+    assert {name: bool(reading.doubts) for name, reading in readings.items()} == expected
+    assert not any(reading.problems for reading in readings.values())
 
 
 @pytest.mark.parametrize("page_size", [3, 100])

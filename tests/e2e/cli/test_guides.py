@@ -208,6 +208,8 @@ async def walk_rest_clinic(tmp_path: Path, clinic: PlainClinic, *, has_own_codes
     """
     async with serving(clinic) as url:
         script = f"""
+        # The clinic's only patient already has a visit to its only doctor.
+        export MEDMOST_SYSTEMS__GOSUSLUGI__FER__ONE_VISIT_PER_POSITION=false
         {start.replace(" --few-faults", " --only gosuslugi --few-faults")}
         for name in {" ".join(clinic.tables)}; do
           curl -sf -H 'Authorization: Bearer {TOKEN}' {url}/$name > $name.json

@@ -293,13 +293,12 @@ async def test_return_url_is_restricted_to_gosuslugi(deployment: Deployment, ret
         assert "Вернуться на Госуслуги" not in page.text
 
 
-async def test_new_account_takes_the_policy_over(deployment: Deployment) -> None:
+async def test_patient_takes_over_a_paper_consent_with_another_account(deployment: Deployment) -> None:
     citizen = deployment.citizen()
     row = {"oid": "1999999999", "policy_number": citizen["policy_number"], "consent": {"text": "на бумаге"}}
     await run_operation(deployment.systems, "link.import", rows=[row])
     async with deployment.browser() as browser:
-        assert 'data-state="free"' in (await browser.sign_in(citizen)).text
-        assert 'data-state="linked"' in (await browser.give_consent()).text
+        assert 'data-state="linked"' in (await browser.sign_in(citizen)).text
     linked_oids = [
         entry["oid"]
         for entry in await list_links(deployment)

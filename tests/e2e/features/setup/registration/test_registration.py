@@ -139,6 +139,7 @@ async def test_registration_is_resumable_and_idempotent(registration: Registrati
     assert severities.pop("MM-LINK-BASIS") == "warning"  # the legal basis is not part of the registration
     assert severities.pop("MM-LINK-REQUESTS") == "warning"
     assert severities.pop("MM-CHECK-IN-PERSON") == "warning"  # nor are the dictionaries
+    assert severities.pop("MM-CHECK-REVIEWER") == "warning"  # or the users
     assert set(severities.values()) == {"ok"}, findings
 
 

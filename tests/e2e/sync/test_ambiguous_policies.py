@@ -45,7 +45,7 @@ async def test_ambiguous_policies_are_reported_and_not_merged(tmp_path: Path) ->
 
 
 async def one_person_with_two_accounts_has_one_link(systems: Systems) -> None:
-    """Check that a replacement account takes over the link without causing new writes."""
+    """Check that a replacement account takes over a paper consent without causing new writes."""
     person = next(citizen for citizen in await systems.citizens() if "second-account" in citizen["planted"])
     written = await systems.last_effect("gosuslugi")
 
@@ -58,7 +58,6 @@ async def one_person_with_two_accounts_has_one_link(systems: Systems) -> None:
     number = person["policy_number"]
     assert await holders() == [str(person["oid"])]
     async with browser(systems) as page:
-        assert 'data-state="free"' in (await page.sign_in(person["second_account"])).text
-        assert 'data-state="linked"' in (await page.give_consent()).text
+        assert 'data-state="linked"' in (await page.sign_in(person["second_account"])).text
     assert await holders() == [str(person["second_account"]["oid"])]
     assert await systems.effects("gosuslugi", written) == []

@@ -170,8 +170,10 @@ async def test_overview_does_not_scan_large_tables(env: ConsoleEnv, tmp_path: Pa
             scans = [step for step in plan if step.startswith("SCAN") and step.split()[1] not in SMALL_TABLES]
             if "CO-ROUTINE part" in plan:  # this is the result of a subquery, whose own steps are checked
                 scans = [step for step in scans if step != "SCAN part"]
-            # These partial indexes contain only the deliveries that are counted.
-            counted = [f"SCAN delivery USING INDEX delivery_awaits_{reason}" for reason in ("paper", "final")]
+            # These partial indexes contain only the rows that are counted.
+            reasons = ("paper", "account", "final")
+            counted = [f"SCAN delivery USING INDEX delivery_awaits_{reason}" for reason in reasons]
+            counted.append("SCAN upcoming_appointment USING INDEX upcoming_appointment_absent")
             scans = [step for step in scans if step not in counted]
             assert scans in ([], TASK_GROUPING), query
 

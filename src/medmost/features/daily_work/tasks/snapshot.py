@@ -48,7 +48,6 @@ def take(tx: Transaction, engine: Engine) -> TaskSnapshot:
         for task in grouping.current(tx, engine.context.mappings, now)
         # A held field delays nothing there (rule: unsent-records-are-quiet).
         if not (task.key.cause in ("drift", "labels") and task.key.kind in unsent_kinds)
-        if task.key.cause != REVIEW or may_know_reviews()
     ]
     outdated = outdated_copies.count(
         tx,
@@ -59,9 +58,11 @@ def take(tx: Transaction, engine: Engine) -> TaskSnapshot:
     )
     item_count = outdated + sum(group.size for task in tasks for group in task.groups)
     expires_at = now + min(item_count // ITEMS_PER_SECOND, MAX_AGE_SECONDS)
-    snapshot = TaskSnapshot(tasks, grouping.counts(tx, tasks, now, outdated), now, expires_at)
-    _latest.setdefault(engine, {})[may_know_reviews()] = snapshot
-    return snapshot
+    whole = public = TaskSnapshot(tasks, grouping.counts(tx, tasks, now, outdated), now, expires_at)
+    if len(others := [task for task in tasks if task.key.cause != REVIEW]) < len(tasks):
+        public = TaskSnapshot(others, grouping.counts(tx, others, now, outdated), now, expires_at)
+    _latest[engine] = {True: whole, False: public}
+    return whole if may_know_reviews() else public
 
 
 def recent(tx: Transaction, engine: Engine, *, after: float = 0.0) -> TaskSnapshot:

@@ -81,7 +81,7 @@ async def test_audit_suggests_no_repair_for_a_document_that_needs_a_letter(site,
 
 @pytest.mark.parametrize("is_released", [False, True])
 async def test_withdrawn_document_is_not_listed_as_disclosed(site, monkeypatch, is_released):
-    monkeypatch.setattr("medmost.features.federal.documents.disclosed_service._discloses", lambda *_: True)
+    monkeypatch.setattr("medmost.features.federal.documents.disclosed_service._reason", lambda *_: "test")
     if is_released:  # release 0.12.0 has recorded a withdrawal only in the pair
         monkeypatch.setattr("medmost.sync.pairs.replan.follow_portal", lambda *_: None)
     site.env.emias.edit("result", site.ref, confidentialityCode="NOPAT")

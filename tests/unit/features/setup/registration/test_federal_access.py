@@ -116,7 +116,7 @@ def test_exchange_route_asks_for_no_federal_service_and_names_the_way_without_a_
     write_defaults(tmp_path)
     steps = {step.code: step for step in answer(Installation(tmp_path), {}).steps}
     assert steps.keys().isdisjoint({"REMD", "FER", "GATEWAY", "PAPER-RECIPIENTS"})
-    assert "--route federal" in steps["GOSUSLUGI-KEY"].todo_en
+    assert "run medmost init in a new directory" in steps["GOSUSLUGI-KEY"].todo_en
 
 
 def test_gateway_needs_its_client_and_evidence_of_esia(installation: Installation) -> None:

@@ -150,7 +150,10 @@ def test_api_supports_every_operation_of_the_pages() -> None:
     by_page = set().union(*(operations for name, operations in modules.items() if name not in api_modules))
     assert len(by_page) > 30
     # API clients do not print. They download the same list as a file.
-    assert by_page - by_api == {"export.print"}
+    for_people = {"export.print"}
+    # These pages make a user read the values before a decision. The API repairs findings directly.
+    for_people |= {"findings.review", "reviews.list", "reviews.decide"}
+    assert by_page - by_api == for_people
 
 
 @pytest.mark.parametrize(

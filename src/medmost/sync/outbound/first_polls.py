@@ -73,17 +73,25 @@ class FirstPolls:
             and any(self._finish_times.get((side.value, POLICY), 0.0) is None for side in BOTH)
         )
 
-    def has_outdated_source(self, row: PairRow) -> bool:
-        """Return whether the source record was stored before a recovery and has not been polled since."""
-        source = self._side.other
+    def has_outdated_record(self, row: PairRow, *, retracts: bool) -> bool:
+        """Return whether a write relies on a record that has not been polled since a recovery."""
         kind = self._work.context.kind(row.pair.kind)
-        if self._recovered_at is None or row.observed_at.get(source.value, 0.0) >= self._recovered_at:
-            return False
-        if not kind.is_remote(source) or row.pair.side(source).presence != Presence.HERE:
-            return False
-        if side_to_delete(row.pair, kind) is self._side:
+        if self._recovered_at is None or side_to_delete(row.pair, kind) is self._side:
             return False  # a copy that the wrong patient can see is deleted without delay
-        finished_at = self._finish_times.get((source.value, kind.name))
+        # What looks like an edit can be medmost's own lost write, which must not be sent back over a later
+        # edit. A booking cannot wait, and its own rules decide between the two.
+        may_be_own_write = kind.source is None and not (kind.is_appointment or retracts)
+        return any(
+            self._is_outdated(row, side) for side in (BOTH if may_be_own_write else [self._side.other])
+        )
+
+    def _is_outdated(self, row: PairRow, side: Side) -> bool:
+        kind = self._work.context.kind(row.pair.kind)
+        if self._recovered_at is None or row.observed_at.get(side.value, 0.0) >= self._recovered_at:
+            return False
+        if not kind.is_remote(side) or row.pair.side(side).presence != Presence.HERE:
+            return False
+        finished_at = self._finish_times.get((side.value, kind.name))
         # A recovery time in the future means that the clock was set back (rule: own-clock-prolongs-nothing).
         return finished_at is None or finished_at < self._recovered_at <= self._work.now
 

@@ -43,8 +43,9 @@ async def test_operator_releases_a_footer_and_withholds_a_finding(
     await expect(page.locator("[data-review]")).to_have_count(3)
     assert (await axe_violations(page), await has_no_overflow(page)) == ([], True)
 
-    await page.get_by_role("button", name="Add to the standard sentences").click()
-    await page.get_by_role("dialog").get_by_role("button", name="Add to the standard sentences").click()
+    await expect(page.locator("[data-sentence] code")).to_have_text(f'standard_sentences = ["{FOOTER}"]')
+    await page.get_by_role("button", name="Release these results").click()
+    await page.get_by_role("dialog").get_by_role("button", name="Release these results").click()
     await expect(page.locator("[data-review] td mark")).to_have_text(["<b>ВИЧ обнаружен</b>"])
     await page.get_by_role("button", name="Withhold").click()
     await expect(page.locator("[data-review]")).to_have_count(0)

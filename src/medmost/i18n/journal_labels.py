@@ -124,8 +124,6 @@ ACTION_LABELS: Final = Choices(
         "task.confirm": Label("Sentence confirmed to reveal a test"),
         "review.release": Label("Record released after a review"),
         "review.withhold": Label("Record withheld after a review"),
-        "review.standard": Label("Sentence added to the standard ones"),
-        "review.forget": Label("Decision about a sentence undone"),
         "task.dismiss": Label("Changed note dismissed"),
         "task.letter": Label("Letter written"),
         "task.reopen": Label("Record returned to its task"),

@@ -30,7 +30,6 @@ CONFIRMATIONS: Final = {
     "resolved": _("Conflict resolved"),
     "resumed": _("Resumed"),
     "retried": _("Queued for retry"),
-    "reveals_test": _("The copies are being withdrawn, task"),
     "revoked": _("Consent revoked, link"),
     "still_held": _("Still held, because they have changed"),
     "signed": _("Signature accepted, document"),

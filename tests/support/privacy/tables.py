@@ -4,7 +4,7 @@ NO_PATIENT_DATA = """
     account activity alembic_version audit_coverage body_dictionary books brake checkpoint clinic_activity
     clinic_count console_session contact credential cursor dictionary drift entry_count event key_ring lease
     mapping_version proposal pulse setting shape signed_checkpoint stage tally task trial trouble unknown_code
-    monthly_count sentence_decision
+    monthly_count revealing_sentence
 """.split()
 """These tables have neither a patient's values nor a record's ID."""
 

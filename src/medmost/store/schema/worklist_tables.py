@@ -37,15 +37,13 @@ record_review = Table(
     Column("since", Float, nullable=False),
     Index("record_review_state", "state", "pair"),
     Index("record_review_task", "task", "state", "pair"),
-    Index("record_review_clinic", "clinic"),
     Index("record_review_unread", "kind", "pair", **where("awaits_read = 1")),
 )
 
-sentence_decision = Table(
-    "sentence_decision",
+revealing_sentence = Table(
+    "revealing_sentence",  # see `store.records.indexes.reviews`
     metadata,
     Column("sentence", String, primary_key=True),
-    Column("is_standard", INT64, nullable=False),
 )
 
 record_clinic = Table(

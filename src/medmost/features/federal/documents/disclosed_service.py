@@ -24,13 +24,11 @@ from medmost.features.federal.documents.signing_queue import fields_to_send
 from medmost.mapping.restrictions import read_copy, sentences_in
 from medmost.store.channels import documents
 from medmost.store.channels.documents import StoredDocument
-from medmost.store.records.indexes import reviews
-from medmost.store.records.indexes.clinics import CLINIC_FIELD
 from medmost.store.records.indexes.reviews import ReviewState
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.results.disclosures import has_hidden_note, shared_specimens
-from medmost.sync.pairs.results.reviews import case_of, sentence_id, state_of
+from medmost.sync.pairs.results.reviews import case_of, state_of
 from medmost.sync.pairs.working_set import WorkingSet
 from medmost.systems.contract import ComposesRecords
 from medmost.systems.http.limits import request_purpose
@@ -111,9 +109,7 @@ def _reason(
         return "test"
     shown = sentences_in(fields)
     doubts = [*copy.doubts, *(d for d in source.doubts if d.cause is DoubtCause.ORDER or d.subject in shown)]
-    ids = [sentence_id(context, str(fields.get(CLINIC_FIELD) or ""), doubt.subject) for doubt in doubts]
-    decided = reviews.sentence_decisions(tx, ids)
-    if all(map(decided.get, ids)):
+    if not doubts:
         return None
     case = case_of(tx, context, pair)
     if case is not None and not set(case.doubts).issuperset(doubts):

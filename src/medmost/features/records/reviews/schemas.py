@@ -26,7 +26,6 @@ class ReviewedRecord(Struct, kw_only=True):
         reference: The record's name in the journal, whose readers must not learn which record it is.
         doubts: The cause and the subject of each.
         sentence: The sentence that is its only doubt, as a keyed hash and as a text.
-        has_decided_sentence: One of its sentences is standard, or is known to reveal a test.
     """
 
     pair: int
@@ -37,7 +36,6 @@ class ReviewedRecord(Struct, kw_only=True):
     fields: list[ReviewedField]
     doubts: list[tuple[str, str]]
     sentence: tuple[str, str] | None
-    has_decided_sentence: bool
     decided_by: str
     decided_at: float | None
 
@@ -45,6 +43,7 @@ class ReviewedRecord(Struct, kw_only=True):
 class ReviewPage(Struct):
     records: list[ReviewedRecord]
     more: int | None
+    standard_sentences: tuple[str, ...]  # of the current settings
 
 
 @operation("reviews.list", Right.VALUES)
@@ -60,9 +59,8 @@ class ListReviews(Request[ReviewPage]):
 class DecideReview(WriteOperation[None]):
     """Release or withhold the versions that were shown
 
-    Several results can be released together if one sentence is their only doubt. `standard` also releases the
-    clinic's other results with it, and `forget` undoes the decisions about a result's sentences.
+    Several results can be released together if one sentence is their only doubt.
     """
 
     versions: Annotated[list[Short], Meta(min_length=1, max_length=PAGE_SIZE)]
-    act: Literal["release", "withhold", "standard", "forget"]
+    act: Literal["release", "withhold"]

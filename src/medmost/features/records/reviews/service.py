@@ -45,7 +45,8 @@ async def list_reviews(app: App, request: ListReviews) -> ReviewPage:
         records = [_describe(app, *entry) for entry in cases if entry[1].state in _LISTS[request.state]]
         # Staff open other records one at a time, so `View.RECORD` would identify this page in the journal.
         disclose(View.LIST, *(record.pair for record in records))
-        return ReviewPage(records, ids[PAGE_SIZE - 1] if len(ids) > PAGE_SIZE else None)
+        more = ids[PAGE_SIZE - 1] if len(ids) > PAGE_SIZE else None
+        return ReviewPage(records, more, app.config.legal.standard_sentences)
 
     return await app.database.read(read)
 
@@ -88,7 +89,6 @@ def _describe(app: App, row: PairRow, case: Case) -> ReviewedRecord:
         fields=fields,
         doubts=[(doubt.cause, doubt.subject) for doubt in dict.fromkeys((*case.open_doubts, *case.doubts))],
         sentence=_sole_sentence(app, case),
-        has_decided_sentence=bool(case.decided_sentences),
         decided_by=case.review.by if case.review else "",
         decided_at=case.review.at if case.review else None,
     )
@@ -115,20 +115,13 @@ def _shown_cases(work: WorkingSet, app: App, request: DecideReview) -> list[tupl
 
 def _effect(app: App, request: DecideReview, cases: list[tuple[PairRow, Case]]) -> Effect:
     sentences = [_sole_sentence(app, case) for __, case in cases]
-    is_shared = len(cases) > 1 and all(sentences) and len({found[0] for found in sentences if found}) == 1
-    if (len(cases) > 1 or request.act == "standard") and not (
-        is_shared and request.act in ("release", "standard")
-    ):
+    is_shared = all(sentences) and len({found[0] for found in sentences if found}) == 1
+    if len(cases) > 1 and not (is_shared and request.act == "release"):
         message = _("only results whose sole doubt is one shared sentence can be released together")
         raise Fatal("MM-TASK-INPUT", message)
     warnings = {
         "release": _("The citizen can then read it. A document in REMD cannot be taken back."),
         "withhold": _("Its copy is withdrawn from Gosuslugi."),
-        "standard": _(
-            "This clinic's other and future results with this sentence are published without a review. "
-            "Continue only if the sentence says nothing about the patient, whatever precedes or follows it."
-        ),
-        "forget": _("This clinic's results with this sentence return to the review."),
     }
     is_harmless = request.act == "withhold" and not is_on_display(cases[0][0].pair)
     losses = () if is_harmless else (Loss(request.act, warnings[request.act]),)
@@ -147,14 +140,8 @@ async def decide_review(app: App, request: DecideReview) -> None:
         work = UnitOfWork(tx, app.context, READ.action)
         cases = _shown_cases(work, app, request)
         request.confirm(_effect(app, request, cases))
-        first = cases[0][1]
-        if request.act == "forget":
-            reviews.decide_sentences(tx, first.clinic, first.decided_sentences, is_standard=False)
-        elif request.act == "standard" and (sentence := _sole_sentence(app, first)):
-            reviews.decide_sentences(tx, first.clinic, sentence[:1], is_standard=True)
         for row, case in cases:
-            if request.act in ("release", "withhold"):
-                decide(row.pair, case, request.actor, work.now, is_released=request.act == "release")
+            decide(row.pair, case, request.actor, work.now, is_released=request.act == "release")
             replan(work, row)
         finish(work)
         for row, __ in cases:

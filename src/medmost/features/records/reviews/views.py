@@ -2,6 +2,7 @@
 
 from typing import get_args
 
+import tomlkit
 from litestar import Response, get, post
 from litestar.response import Redirect
 
@@ -44,12 +45,7 @@ async def _reviews_page(
     groups = [group for group in by_sentence.values() if len(group) > 1]
     decisions = [
         *(DecideReview([record.version], act) for record in page.records for act in ("release", "withhold")),
-        *(DecideReview([record.version], "forget") for record in page.records if record.has_decided_sentence),
-        *(
-            DecideReview([r.version for r in group], act)
-            for group in groups
-            for act in ("release", "standard")
-        ),
+        *(DecideReview([record.version for record in group], "release") for group in groups),
     ]
     effects = zip(decisions, await ports.effects(decisions), strict=True)
     return render_screen(
@@ -62,6 +58,7 @@ async def _reviews_page(
         effects={(decision.act, " ".join(decision.versions)): effect for decision, effect in effects},
         doubt_labels=DOUBT_LABELS,
         doubt_advice=advice,
+        setting_line=lambda text: tomlkit.dumps({"standard_sentences": [*page.standard_sentences, text]}),
     )
 
 

@@ -19,11 +19,9 @@ CREATE TABLE record_review (pair INTEGER NOT NULL, kind VARCHAR NOT NULL, state 
     PRIMARY KEY (pair));
 CREATE INDEX record_review_state ON record_review (state, pair);
 CREATE INDEX record_review_task ON record_review (task, state, pair);
-CREATE INDEX record_review_clinic ON record_review (clinic);
 CREATE INDEX record_review_unread ON record_review (kind, pair) WHERE awaits_read = 1;
-CREATE TABLE sentence_decision (sentence VARCHAR NOT NULL, is_standard INTEGER NOT NULL,
-    PRIMARY KEY (sentence));
-INSERT INTO sentence_decision SELECT sentence, 0 FROM repeated_sentence WHERE confirmed_at IS NOT NULL;
+CREATE TABLE revealing_sentence (sentence VARCHAR NOT NULL, PRIMARY KEY (sentence));
+INSERT INTO revealing_sentence SELECT sentence FROM repeated_sentence WHERE confirmed_at IS NOT NULL;
 DROP TABLE repeated_sentence;
 DROP TABLE result_sentence;
 UPDATE pair_cause SET detail = replace(replace(detail, ' no_order', ' item'), ' no_encounter', ' item')

@@ -72,19 +72,7 @@ def awaiting_read(tx: Transaction, kind: str, after: int, limit: int) -> list[in
     return [row[0] for row in tx.execute(f"{query} LIMIT {limit:d}", (kind, after))]
 
 
-def sentence_decisions(tx: Transaction, sentences: Collection[str]) -> dict[str, bool]:
-    """Return the decided ones of these sentences, each with whether it is standard or reveals a test."""
-    query = "SELECT sentence, is_standard FROM sentence_decision WHERE sentence IN (?…)"
-    return {sentence: bool(value) for sentence, value in query_in(tx, query, (), sorted(sentences))}
-
-
-def decide_sentences(tx: Transaction, clinic: str, sentences: Collection[str], *, is_standard: bool) -> None:
-    """Make sentences standard or undecided, and schedule a new plan for the clinic's doubted records."""
-    query_in(tx, "DELETE FROM sentence_decision WHERE sentence IN (?…)", (), sorted(sentences))
-    query = "INSERT INTO sentence_decision (sentence, is_standard) VALUES (?, 1)"
-    tx.executemany(query, [(sentence,) for sentence in sentences if is_standard])
-    tx.execute(
-        "INSERT INTO pair_recheck (pair, side, due_at) SELECT pair, '', 0 FROM record_review "
-        "WHERE clinic = ? ON CONFLICT (pair, side) DO UPDATE SET due_at = 0",
-        (clinic,),
-    )
+def revealing_sentences(tx: Transaction, sentences: Collection[str]) -> set[str]:
+    """Return those of the sentences that reveal a test, as an operator has confirmed in release 0.12.0."""
+    query = "SELECT sentence FROM revealing_sentence WHERE sentence IN (?…)"
+    return {row[0] for row in query_in(tx, query, (), sorted(sentences))}

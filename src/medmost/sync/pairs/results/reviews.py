@@ -45,7 +45,6 @@ class Case(NamedTuple):
     doubts: list[Doubt]
     open_doubts: list[Doubt]  # no decision covers these
     content: frozenset[bytes]  # see `Review.seen`
-    decided_sentences: dict[str, bool]  # see `reviews.sentence_decisions`
     review: Review | None
 
 
@@ -72,22 +71,21 @@ def case_of(tx: Transaction, context: Context, pair: Pair) -> Case | None:
     retained = () if fields == reading.fields else read_copy(mapping.rule, fields).doubts
     doubts = list(dict.fromkeys((*reading.doubts, *retained)))
     clinic = str(fields.get(CLINIC_FIELD) or "")
-    ids = {doubt: sentence_id(context, clinic, doubt.subject) for doubt in doubts if doubt.is_sentence}
-    decided = reviews.sentence_decisions(tx, set(ids.values()))
     values = _value_digests(context, pair.kind, fields) | {digest(doc.get("basedOn"))}
     content = frozenset(values | {digest(doubt.subject) for doubt in doubts})
     if review and review.is_released and not values <= review.seen:
         review = None  # the record has gained or changed a row or a text
     covered = review.seen if review and review.is_released else frozenset()
-    left = [d for d in doubts if digest(d.subject) not in covered and not decided.get(ids.get(d, ""))]
-    is_withheld = any(ids.get(doubt) in decided for doubt in left)  # the sentence is known to reveal a test
+    left = [doubt for doubt in doubts if digest(doubt.subject) not in covered]
+    sentences = {sentence_id(context, clinic, doubt.subject) for doubt in left if doubt.is_sentence}
+    is_withheld = bool(reviews.revealing_sentences(tx, sentences))
     if review and not review.is_released:
         is_withheld = is_withheld or content == review.seen
         left = left or [Doubt(DoubtCause.CHANGED, "")]
     state = ReviewState.SHOWN if is_on_display(pair) else ReviewState.OPEN
     if is_withheld or not left:
         state = ReviewState.WITHHELD if is_withheld else ReviewState.RELEASED
-    return Case(state, fields, clinic, doubts, left, content, decided, review)
+    return Case(state, fields, clinic, doubts, left, content, review)
 
 
 def _value_digests(context: Context, kind: str, fields: Fields) -> set[bytes]:

@@ -1,6 +1,8 @@
 """A doubt holds a record until a reviewer decides, and withdraws no copy that is still true."""
 
+import html
 import re
+import tomllib
 from datetime import timedelta
 from itertools import product
 
@@ -21,6 +23,7 @@ from medmost.features.records.reviews.schemas import DecideReview, ListReviews
 from medmost.features.setup.checks.service import _missing_reviewer
 from medmost.mapping import restrictions
 from medmost.mapping.load import with_in_person_services
+from medmost.operations.base import decode
 from medmost.operations.rights import Right
 from medmost.operations.viewer import Viewer, viewed_by
 from medmost.store import settings
@@ -287,20 +290,14 @@ async def test_only_one_shared_sentence_is_released_together(tmp_path) -> None:
         reviewer = Reviewer(env, tmp_path)
         assert sorted(task.count for task in await reviewer.tasks()) == [1, 1, 5]
         others = [("release", "a", name) for name in ("positive", "another", "ordered", "elsewhere")]
-        for decision in (*others, ("standard", "another"), ("standard", "another", "another")):
+        for decision in (*others, ("withhold", "a", "b")):
             with pytest.raises(Fatal, match="MM-TASK-INPUT"):
                 await reviewer.decide(*decision)
-        await reviewer.decide("standard", "a", "b")
+        await reviewer.decide("release", "a", "b")
         put(clinic, "later", FOOTER)
         await reviewer.settle()
-        assert copies(env) == {"a", "b", "c", "later"}
-        await reviewer.decide("forget", "a", state="released")
-        put(clinic, "last", FOOTER)
-        await reviewer.settle()
-        assert copies(env) == {"a", "b", "c", "later"}
-        await reviewer.decide("release", "a", "last")
-        assert {"b", "c", "later"} < set(await reviewer.records())
-        assert "last" in copies(env)
+        assert copies(env) == {"a", "b"}
+        assert {"c", "later"} < set(await reviewer.records())
 
 
 async def test_task_names_the_doubt_and_needs_a_consent(tmp_path) -> None:
@@ -525,7 +522,7 @@ async def test_upgrade_serves_no_file_that_was_withheld(tmp_path) -> None:
             planner.replan(work, row)
         finish(work)
         sentence = env.context.cipher.tag("sentence", digest([CLINIC, sentence_key(confirmed)]).hex())
-        tx.execute("INSERT INTO sentence_decision VALUES (?, 0)", (sentence,))
+        tx.execute("INSERT INTO revealing_sentence VALUES (?)", (sentence,))
         settings.set_setting(tx, result_review.SETTING, "{}")
 
     with pytest.MonkeyPatch.context() as patch:
@@ -585,12 +582,13 @@ async def test_values_without_a_report_are_counted_in_one_task(tmp_path) -> None
         assert await run(app, ListTasks()) == []
 
 
-async def doubted_result(server) -> None:
+async def doubted_result(server, *conclusions: str) -> None:
     backend, number = server.backend, card(0)["policyNumber"]
     backend.emias.put("policy", card(0))
     await backend.synchronize()
     await backend.link(number)
-    backend.emias.put("result", result(number, "a", conclusion=FINDING))
+    for name, text in zip("abc", conclusions or [FINDING], strict=False):
+        backend.emias.put("result", result(number, name, conclusion=text))
     await backend.synchronize()
 
 
@@ -621,31 +619,53 @@ async def test_journal_and_shift_report_show_no_decision_to_a_role_without_value
                 assert (status, re.findall(r"review\.|record\.view", str(body))) == (200, [])
 
 
-async def test_signature_does_not_register_a_result_whose_sentence_is_no_longer_standard(tmp_path) -> None:
+async def test_signature_does_not_register_a_result_whose_release_is_reversed(tmp_path) -> None:
     register, clinic = Register(), laboratory()
-    for name in "abc":
+    for name in "ab":
         put(clinic, name, FOOTER)
     async with clinic.synchronized(tmp_path, to_remd(register, tmp_path), channels=CHANNELS) as env:
         reviewer = Reviewer(env, tmp_path)
-        await reviewer.decide("standard", "a", "b")
+        await reviewer.decide("release", "a", "b")
         unsigned = await waiting(env)
-        version = (await reviewer.records("released"))["a"].version
-        await reviewer.run(DecideReview([version], "forget"))  # the other two are not planned again yet
+        await reviewer.run(DecideReview([(await reviewer.records("released"))["a"].version], "withhold"))
         for document in await waiting(env):
             await sign(env, document, await signature(tmp_path, document.contents.file))
         await deliver(env)
-        assert (len(unsigned), len(register.received)) == (4, 1)
+        assert (len(unsigned), len(register.received)) == (3, 2)
 
 
-async def test_queued_result_is_not_sent_after_its_sentence_is_no_longer_standard(tmp_path) -> None:
-    clinic = laboratory()
-    for name in "abc":
-        put(clinic, name, FOOTER)
-    async with clinic.synchronized(tmp_path) as env:
+async def test_reviewer_cannot_release_later_results_with_a_sentence(tmp_path) -> None:
+    sentence = "Исследование на ВИЧ."
+    async with console_env(tmp_path) as server:
+        await doubted_result(server, sentence, sentence)
+        reviewer = Reviewer(server.backend, tmp_path)
+        versions = [record.version for record in (await reviewer.run(ListReviews())).records]
+        with pytest.raises(Fatal):
+            decode(DecideReview, {"versions": versions, "act": "standard"})
+        await reviewer.run(DecideReview(versions, "release"))
+        later = result(card(0)["policyNumber"], "later", conclusion=f"{sentence} Обнаружено.")
+        server.backend.emias.put("result", later)
+        await reviewer.settle()
+        assert len(server.backend.gosuslugi.refs("result")) == 2
+        assert [task.count for task in await reviewer.tasks()] == [1]
+
+
+@pytest.mark.parametrize("sentence", [FOOTER, 'Центр "СПИД" & <лаборатория>, C:\\new\\t, д\'Арк #1.'])
+async def test_page_gives_the_setting_that_releases_the_results_with_a_sentence(tmp_path, sentence) -> None:
+    async with console_env(tmp_path) as server:
+        env = server.backend
+        await doubted_result(server, sentence, f"Норма.\n{sentence}", f"{FINDING} {sentence}")
+        await check_mapping_versions(env.context, env.database)
+        async with server.browser("senior") as client:
+            page = (await client.request("GET", "/reviews"))[1].decode()
+        (line,) = re.findall(r"<code>(standard_sentences = .*)</code>", page)
+        listed = tomllib.loads(html.unescape(line))["standard_sentences"]
+        assert listed == [sentence]
+        env.context.mappings.update(with_in_person_services(env.context.mappings, [], listed))
+        await check_mapping_versions(env.context, env.database)
         reviewer = Reviewer(env, tmp_path)
-        records = await reviewer.records()
-        await reviewer.run(DecideReview([records[name].version for name in "ab"], "standard"))
-        await env.database.write(lambda tx: recheck_next_batch(tx, env.context))
-        released = await reviewer.records("released")
-        await reviewer.run(DecideReview([released["a"].version], "forget"))
-        assert (set(released), copies(env)) == (set("abc"), set("ab"))
+        await reviewer.settle()
+        assert (len(env.gosuslugi.refs("result")), [task.count for task in await reviewer.tasks()]) == (
+            2,
+            [1],
+        )

@@ -111,7 +111,7 @@ async def doubted_result(city: Installation) -> Any:
     def withhold(tx: Any) -> None:
         work = UnitOfWork(tx, city.app.context, "read")
         (row,) = work.open_pairs([pair])
-        row.pair.result.review = Review(False, frozenset(), "reviewer", work.now)
+        row.pair.result.review = Review(False, "", "reviewer", work.now)
         replan(work, row)
         finish(work)
 

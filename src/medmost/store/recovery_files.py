@@ -1,8 +1,8 @@
 """Files outside the state database that outlive a rollback of it.
 
 Each writer has a file with its last committed position, and all writers append confirmed withdrawals,
-erasures and disputes to one log. The files contain no patient data. They are a second line of defense, so a
-directory that is not writable causes a warning and does not stop the process.
+erasures, disputes and reviews to one log. The files contain no patient data. They are a second line of
+defense, so a directory that is not writable causes a warning and does not stop the process.
 """
 
 import os
@@ -69,7 +69,17 @@ class DisputeEntry(msgspec.Struct, frozen=True, tag="dispute"):
     blocks: bool
 
 
-Entry = WithdrawalEntry | ErasureEntry | DisputeEntry
+class ReviewEntry(msgspec.Struct, frozen=True, tag="review"):
+    """A reviewer's decision. `version` is a keyed hash of the content that was shown."""
+
+    pair: int
+    version: str
+    is_released: bool
+    by: str
+    at: float
+
+
+Entry = WithdrawalEntry | ErasureEntry | DisputeEntry | ReviewEntry
 _decode_entry = msgspec.json.Decoder(Entry).decode
 
 

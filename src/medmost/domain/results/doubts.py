@@ -34,6 +34,7 @@ class Review(msgspec.Struct, frozen=True, array_like=True):
     """A reviewer's decision about the version that was shown."""
 
     is_released: bool
-    seen: frozenset[bytes]  # the digests of its rows, texts and doubts
+    version: str  # a keyed hash of its rows, texts and doubts
     by: str
     at: float
+    seen: frozenset[bytes] = frozenset()  # the digests of each, because a release outlasts the loss of any

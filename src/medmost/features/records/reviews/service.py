@@ -23,6 +23,7 @@ from medmost.operations.viewer import disclose
 from medmost.store.records.indexes import reviews
 from medmost.store.records.indexes.reviews import UNDECIDED, ReviewState
 from medmost.store.records.pairs import PairRow
+from medmost.store.recovery_files import ReviewEntry
 from medmost.store.transaction import Transaction
 from medmost.sync.commit import finish
 from medmost.sync.pairs.replan import replan
@@ -58,7 +59,7 @@ def _cases(work: WorkingSet, ids: list[int]) -> list[tuple[PairRow, Case]]:
 
 def _version(app: App, row: PairRow, case: Case) -> str:
     """Return a token that only `list_reviews` gives out, so that nobody decides about a record unseen."""
-    shown = f"{row.pair.id} {sorted(case.content)} {case.state in UNDECIDED or case.state}"
+    shown = f"{case.version} {case.state in UNDECIDED or case.state}"
     return f"{row.pair.id}.{app.context.cipher.tag('reviewed version', shown)}"
 
 
@@ -135,18 +136,24 @@ async def decide_review(app: App, request: DecideReview) -> None:
         Fatal: MM-ACTION-STALE if a record has changed, or MM-TASK-INPUT if each needs its own decision.
     """
 
-    def write(tx: Transaction) -> None:
+    def write(tx: Transaction) -> list[ReviewEntry]:
         # An action of its own would tell the journal's readers why these records were withheld.
         work = UnitOfWork(tx, app.context, READ.action)
         cases = _shown_cases(work, app, request)
         request.confirm(_effect(app, request, cases))
-        for row, case in cases:
-            decide(row.pair, case, request.actor, work.now, is_released=request.act == "release")
+        decisions = [
+            ReviewEntry(row.pair.id, case.version, request.act == "release", request.actor, work.now)
+            for row, case in cases
+        ]
+        for (row, __), decision in zip(cases, decisions, strict=True):
+            decide(work, row.pair, decision)
             replan(work, row)
         finish(work)
         for row, __ in cases:
             entry = {"act": f"review.{request.act}", "actor": request.actor, "tag": _reference(app, row)}
             append_journal_entry(tx, app, entry)
+        return decisions
 
-    await app.database.write(write)
+    for decision in await app.database.write(write):
+        await app.database.make_durable(decision)
     await deliver(app)

@@ -6,6 +6,8 @@ withdrawn. A document that is signed but not sent stays too, so that its doctor 
 
 from typing import NamedTuple
 
+from msgspec.structs import replace
+
 from medmost.domain.pair import Pair
 from medmost.domain.pairing import undelivered_edits
 from medmost.domain.reasons import is_restricted
@@ -31,6 +33,7 @@ from medmost.store.records.indexes import reviews
 from medmost.store.records.indexes.clinics import CLINIC_FIELD
 from medmost.store.records.indexes.reviews import UNDECIDED, Entry, ReviewState
 from medmost.store.records.pairs import PairRow
+from medmost.store.recovery_files import ReviewEntry
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.working_set import WorkingSet
@@ -45,6 +48,7 @@ class Case(NamedTuple):
     doubts: list[Doubt]
     open_doubts: list[Doubt]  # no decision covers these
     content: frozenset[bytes]  # see `Review.seen`
+    version: str  # see `Review.version`
     review: Review | None
 
 
@@ -73,19 +77,19 @@ def case_of(tx: Transaction, context: Context, pair: Pair) -> Case | None:
     clinic = str(fields.get(CLINIC_FIELD) or "")
     values = _value_digests(context, pair.kind, fields) | {digest(doc.get("basedOn"))}
     content = frozenset(values | {digest(doubt.subject) for doubt in doubts})
+    version = context.cipher.tag("reviewed content", f"{pair.id} {sorted(content)}")
     if review and review.is_released and not values <= review.seen:
         review = None  # the record has gained or changed a row or a text
-    covered = review.seen if review and review.is_released else frozenset()
-    left = [doubt for doubt in doubts if digest(doubt.subject) not in covered]
+    left = [doubt for doubt in doubts if not (review and digest(doubt.subject) in review.seen)]
     sentences = {sentence_id(context, clinic, doubt.subject) for doubt in left if doubt.is_sentence}
     is_withheld = bool(reviews.revealing_sentences(tx, sentences))
     if review and not review.is_released:
-        is_withheld = is_withheld or content == review.seen
+        is_withheld = is_withheld or version == review.version
         left = left or [Doubt(DoubtCause.CHANGED, "")]
     state = ReviewState.SHOWN if is_on_display(pair) else ReviewState.OPEN
     if is_withheld or not left:
         state = ReviewState.WITHHELD if is_withheld else ReviewState.RELEASED
-    return Case(state, fields, clinic, doubts, left, content, review)
+    return Case(state, fields, clinic, doubts, left, content, version, review)
 
 
 def _value_digests(context: Context, kind: str, fields: Fields) -> set[bytes]:
@@ -96,9 +100,15 @@ def _value_digests(context: Context, kind: str, fields: Fields) -> set[bytes]:
     return set(map(digest, [*shown, *(sorted(row.items()) for row in fields.get(ROWS) or ())]))
 
 
-def decide(pair: Pair, case: Case, actor: str, now: float, *, is_released: bool) -> None:
-    """Store a decision about the version of a case. The caller must plan the pair again."""
-    pair.result.review = Review(is_released, case.content, actor, now)
+def decide(work: WorkingSet, pair: Pair, decision: ReviewEntry) -> None:
+    """Store a decision, unless it releases another version. The caller must plan the pair again."""
+    review = Review(decision.is_released, decision.version, decision.by, decision.at)
+    if not decision.is_released:
+        # After a rollback, the stored version can be older than the withheld one. Its copy must not stay.
+        pair.result.review, pair.emias.was_withheld = review, True
+        pair.result.is_released = pair.result.keeps_copy = False
+    elif (case := case_of(work.tx, work.context, pair)) and case.version == decision.version:
+        pair.result.review = replace(review, seen=case.content)
 
 
 def state_of(tx: Transaction, context: Context, pair: Pair) -> ReviewState:

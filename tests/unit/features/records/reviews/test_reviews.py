@@ -2,9 +2,11 @@
 
 import html
 import re
+import sqlite3
 import tomllib
+from contextlib import closing
 from datetime import timedelta
-from itertools import product
+from itertools import pairwise, product
 
 import pytest
 
@@ -29,7 +31,9 @@ from medmost.operations.viewer import Viewer, viewed_by
 from medmost.store import settings
 from medmost.store.channels import documents
 from medmost.store.controls import result_review, safety_stops
+from medmost.store.recovery_files import RecoveryFiles
 from medmost.sync.commit import finish
+from medmost.sync.engine.recovery import recover
 from medmost.sync.pairs import replan as planner
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.sync.remapping.mapping_versions import check_mapping_versions
@@ -543,6 +547,68 @@ async def test_upgrade_serves_no_file_that_was_withheld(tmp_path) -> None:
             await reviewer.decide("release", "rare")
             await reviewer.decide("withhold", "kept")
             assert (await served(env, register), await disclosed(env, tmp_path)) == (2, ["test", "test"])
+
+
+@pytest.mark.parametrize(
+    ("at_backup", "later"),
+    [
+        ("plain", ["withhold"]),
+        ("open", ["withhold"]),
+        ("release", ["withhold"]),
+        ("withhold", ["release"]),
+        ("open", ["withhold", "release"]),
+    ],
+)
+async def test_restore_repeats_the_later_decisions(tmp_path, at_backup, later) -> None:
+    register, clinic, files = Register(), laboratory(), RecoveryFiles(tmp_path / "state.db")
+    lists = {"plain": "open", "open": "open", "release": "released", "withhold": "withheld"}
+
+    async def decide(env, act: str, after: str) -> None:
+        await Reviewer(env, tmp_path).decide(act, "a", state=lists[after])
+
+    put(clinic, "a", "Норма.")
+    async with clinic.synchronized(tmp_path, to_remd(register, tmp_path), channels=CHANNELS) as env:
+        env.database.recovery_files = files
+        await sign_all(env, tmp_path)
+        await register.work()
+        backup = sqlite3.connect(":memory:")
+        with closing(backup), closing(sqlite3.connect(tmp_path / "state.db")) as live:
+            live.backup(backup)
+            put(clinic, "a", f"Норма. {FINDING}")
+            await env.synchronize()
+            if at_backup in ("release", "withhold"):
+                await decide(env, at_backup, "open")
+            if at_backup != "plain":
+                live.backup(backup)
+            for previous, act in pairwise([at_backup, *later]):
+                await decide(env, act, previous)
+            backup.backup(live)
+        for _ in range(2):  # another host can repeat the log
+            await env.database.write(lambda tx: recover(tx, env.context, files))
+            if later[-1] == "withhold":
+                assert await served(env, register) == 1
+            await env.synchronize()
+            await env.synchronize()  # after a recovery, a record is read again before it is sent
+            reviewer = Reviewer(env, tmp_path)
+            assert (set(await reviewer.records(lists[later[-1]])), await reviewer.tasks()) == ({"a"}, [])
+
+
+async def test_restore_repeats_no_decision_that_has_ended(tmp_path) -> None:
+    clinic, files = laboratory(), RecoveryFiles(tmp_path / "state.db")
+    for name in "ab":
+        put(clinic, name, FOOTER)
+    async with clinic.synchronized(tmp_path) as env:
+        env.database.recovery_files = files
+        reviewer = Reviewer(env, tmp_path)
+        await reviewer.decide("withhold", "a")
+        await reviewer.decide("release", "a", state="withheld")
+        await reviewer.decide("release", "b")
+        put(clinic, "a", "Норма.")
+        put(clinic, "b", f"{FOOTER} Обнаружено.")
+        await reviewer.settle()
+        await env.database.write(lambda tx: recover(tx, env.context, files))
+        await reviewer.settle()
+        assert (copies(env), set(await reviewer.records())) == ({"a"}, {"b"})
 
 
 async def test_check_warns_if_nobody_can_review(tmp_path) -> None:

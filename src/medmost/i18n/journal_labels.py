@@ -123,6 +123,7 @@ ACTION_LABELS: Final = Choices(
         "task.accept": Label("Records accepted as they are"),
         "task.confirm": Label("Sentence confirmed to reveal a test"),
         "review.release": Label("Record released after a review"),
+        "review.restore": Label("Reviewers' decisions repeated after a restore"),
         "review.withhold": Label("Record withheld after a review"),
         "task.dismiss": Label("Changed note dismissed"),
         "task.letter": Label("Letter written"),

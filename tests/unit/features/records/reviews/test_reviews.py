@@ -591,6 +591,9 @@ async def test_restore_repeats_the_later_decisions(tmp_path, at_backup, later) -
             await env.synchronize()  # after a recovery, a record is read again before it is sent
             reviewer = Reviewer(env, tmp_path)
             assert (set(await reviewer.records(lists[later[-1]])), await reviewer.tasks()) == ({"a"}, [])
+        query = "SELECT entry FROM journal WHERE act = 'review.restore'"
+        entries = await env.database.read(lambda tx: tx.execute(query).fetchall())
+        assert ["pair" in str(entry) for entry in entries] == [False]
 
 
 async def test_restore_repeats_no_decision_that_has_ended(tmp_path) -> None:

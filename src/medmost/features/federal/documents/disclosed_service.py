@@ -28,7 +28,7 @@ from medmost.store.records.indexes.reviews import ReviewState
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.results.disclosures import has_hidden_note, shared_specimens
-from medmost.sync.pairs.results.reviews import case_of, state_of
+from medmost.sync.pairs.results.reviews import case_of, stored_state
 from medmost.sync.pairs.working_set import WorkingSet
 from medmost.systems.contract import ComposesRecords
 from medmost.systems.http.limits import request_purpose
@@ -114,7 +114,7 @@ def _reason(
     case = case_of(tx, context, pair)
     if case is not None and not set(case.doubts).issuperset(doubts):
         return "test"  # the clinic has removed the sentence, so no review can release it
-    state = state_of(tx, context, pair)
+    state = case.state if case else stored_state(pair)
     return None if state is ReviewState.RELEASED else "test" if state is ReviewState.WITHHELD else "undecided"
 
 

@@ -111,10 +111,8 @@ def decide(work: WorkingSet, pair: Pair, decision: ReviewEntry) -> None:
         pair.result.review = replace(review, seen=case.content)
 
 
-def state_of(tx: Transaction, context: Context, pair: Pair) -> ReviewState:
-    """Return the state of a record's review, also if its values are not stored."""
-    if case := case_of(tx, context, pair):
-        return case.state
+def stored_state(pair: Pair) -> ReviewState:
+    """Return the state of the review of a record that has no `Case`."""
     if pair.result.is_released:
         return ReviewState.RELEASED
     is_withheld = pair.result.review is not None or (
@@ -158,9 +156,8 @@ def _convert_restriction(context: Context, pair: Pair) -> None:
     is_doubt = pair.result.keeps_copy
     # A hold on a field can retain a label that the document does not show.
     if (doc := source.doc) is not None and not context.schema_watch.held.get((Side.EMIAS, pair.kind)):
-        is_doubt = mapping.read(Side.EMIAS, doc).strictness == DOUBTFUL and not withholds(
-            mapping.rule, source.current or {}
-        )
+        reading = mapping.read(Side.EMIAS, doc)
+        is_doubt = reading.strictness == DOUBTFUL and not withholds(mapping.rule, source.current or {})
     source.set_strictness(DOUBTFUL if is_doubt else CERTAIN)
 
 

@@ -1,4 +1,4 @@
-"""The doubts that hold a record for a review, and a reviewer's decision (rule: doubts-get-a-review)."""
+"""The causes that hold a record for a review, and a reviewer's decision (rule: doubts-get-a-review)."""
 
 from enum import StrEnum, auto
 from typing import Final, NamedTuple
@@ -7,7 +7,7 @@ import msgspec
 
 
 class DoubtCause(StrEnum):
-    """A record with several doubts is listed under the first. The values are stored."""
+    """A record with several causes is listed under the first. The values are stored."""
 
     OTHER_PATIENT = auto()
     ORDER = auto()  # it names an HIV test
@@ -34,7 +34,7 @@ class Review(msgspec.Struct, frozen=True, array_like=True):
     """A reviewer's decision about the version that was shown."""
 
     is_released: bool
-    version: str  # a keyed hash of its rows, texts and doubts
+    version: str  # a keyed hash of its rows, texts and `Doubt` subjects
     by: str
     at: float
     seen: frozenset[bytes] = frozenset()  # the digests of each, because a release outlasts the loss of any

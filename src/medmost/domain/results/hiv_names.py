@@ -26,7 +26,7 @@ _LOOKALIKES: Final = str.maketrans(
     "\N{SOFT HYPHEN}\N{ZWNJ}\N{ZWJ}\N{WORD JOINER}\N{ZWNBSP}",
 )
 _PREFIXES: Final = "анти anti ат атк аг ab ag рнк днк rna dna ифа пцр pcr igg igm"
-"""The words that laboratories put before the abbreviation without a space, unlike in «Иванович»."""
+"""The prefixes that laboratories put before the abbreviation without a space, unlike in «Иванович»."""
 _CASE_CHANGE: Final = re.compile(r"(?<=[a-zа-яё])(?=[ВB]ИЧ|[HН][IІ]V)")
 
 

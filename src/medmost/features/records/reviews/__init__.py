@@ -1,1 +1,1 @@
-"""Show the records that a doubt holds, and release or withhold them."""
+"""Show the records that await a review, and release or withhold them."""

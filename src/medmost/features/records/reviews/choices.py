@@ -1,4 +1,4 @@
-"""The names of the doubts, and what a reviewer checks for each."""
+"""The labels of the causes of a review, and what a reviewer checks for each."""
 
 from typing import Final
 

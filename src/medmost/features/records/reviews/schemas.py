@@ -1,4 +1,4 @@
-"""Requests and responses for the review of doubted records."""
+"""Requests and responses for the review of suspect records."""
 
 from typing import Annotated, Final, Literal
 
@@ -19,13 +19,13 @@ class ReviewedField(Struct):
 
 
 class ReviewedRecord(Struct, kw_only=True):
-    """A whole record with its doubts.
+    """A complete record with the causes of its review.
 
     Attributes:
         version: A keyed hash of what is shown here. A decision must quote it.
         reference: The record's name in the journal, whose readers must not learn which record it is.
         doubts: The cause and the subject of each.
-        sentence: The sentence that is its only doubt, as a keyed hash and as a text.
+        sentence: The sentence that is the only cause, as a keyed hash and as a text.
     """
 
     pair: int
@@ -59,7 +59,7 @@ class ListReviews(Request[ReviewPage]):
 class DecideReview(WriteOperation[None]):
     """Release or withhold the versions that were shown
 
-    Several results can be released together if one sentence is their only doubt.
+    Several results can be released together if one sentence is all that holds them.
     """
 
     versions: Annotated[list[Short], Meta(min_length=1, max_length=PAGE_SIZE)]

@@ -1,4 +1,4 @@
-"""Operations that show doubted records, and store a reviewer's decisions (rule: doubts-get-a-review)."""
+"""Operations that show suspect records, and store a reviewer's decisions (rule: doubts-get-a-review)."""
 
 from typing import Any, Final
 

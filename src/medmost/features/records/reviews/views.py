@@ -1,4 +1,4 @@
-"""The page on which doubted records are read, and released or withheld."""
+"""The page on which suspect records are read, and released or withheld."""
 
 from typing import get_args
 

@@ -1,4 +1,4 @@
-"""An index of the records that are in doubt, and the decisions about sentences.
+"""An index of the records that await a review or have had one, and the sentences that reveal a test.
 
 The causes and the sentences are stored only as keyed hashes, each together with its clinic.
 """
@@ -27,7 +27,7 @@ class Entry(NamedTuple):
     state: ReviewState
     clinic: str
     task: str  # it identifies the clinic and the cause
-    awaits_read: int  # 1 if a resource that becomes readable can end a doubt
+    awaits_read: int  # 1 if the record waits for an unreadable resource
 
 
 def save(tx: Transaction, pair: int, entry: Entry | None, now: float) -> None:

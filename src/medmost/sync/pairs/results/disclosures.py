@@ -20,7 +20,7 @@ ANY_SPECIMEN: Final = "*"
 
 
 def restrict_by_name(context: Context, pair: Pair) -> bool:
-    """Restrict or doubt a stored result that names an HIV test. Return whether the pair needs a new plan."""
+    """Restrict or hold a stored result that names an HIV test. Return whether the pair needs a new plan."""
     source = pair.emias
     if pair.kind != RESULT or source.strictness or not source.has_doc:
         return False

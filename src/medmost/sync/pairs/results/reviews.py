@@ -1,4 +1,4 @@
-"""Hold a doubted record until a reviewer decides (rule: doubts-get-a-review).
+"""Hold a suspect record until a reviewer decides (rule: doubts-get-a-review).
 
 Such a record is restricted like any other, so nothing new is sent. Only a copy that is still true is not
 withdrawn. A document that is signed but not sent stays too, so that its doctor need not sign again.
@@ -40,7 +40,7 @@ from medmost.sync.pairs.working_set import WorkingSet
 
 
 class Case(NamedTuple):
-    """A stored record that is in doubt, or about which a reviewer has decided."""
+    """A stored record that awaits a review, or about which a reviewer has decided."""
 
     state: ReviewState
     fields: Fields
@@ -122,7 +122,7 @@ def stored_state(pair: Pair) -> ReviewState:
 
 
 def update_review(work: WorkingSet, row: PairRow) -> bool:
-    """Derive and index what a record's doubts and decisions mean. Return whether its reasons have changed."""
+    """Derive and index the state of a record's review. Return whether its reasons have changed."""
     pair, context = row.pair, work.context
     source, part = pair.emias, pair.result
     if not (source.strictness or part.review or part.is_released or part.keeps_copy or part.is_listed):
@@ -147,7 +147,7 @@ def update_review(work: WorkingSet, row: PairRow) -> bool:
 
 
 def has_released_restriction(pair: Pair) -> bool:
-    """Return whether a release up to 0.12.0 has restricted a record. It knew no doubts."""
+    """Return whether a release up to 0.12.0 has restricted a record. It had no reviews."""
     return pair.emias.restricted and not pair.emias.was_withheld
 
 
@@ -162,7 +162,7 @@ def _convert_restriction(context: Context, pair: Pair) -> None:
 
 
 def _update_kept_copy(context: Context, pair: Pair, case: Case | None) -> None:
-    """Decide whether the copy of a doubted record stays (rule: doubts-keep-copies)."""
+    """Decide whether the copy of a suspect record stays (rule: doubts-keep-copies)."""
     source, part = pair.emias, pair.result
     kind = context.declared_kind(pair.kind)
     was_kept, part.keeps_copy = part.keeps_copy, False
@@ -213,7 +213,7 @@ def keeps_signature(work: WorkingSet, pair: Pair) -> bool:
 
 
 def _is_copy_true(context: Context, pair: Pair, case: Case | None) -> bool:
-    """Return whether the copy lacks at most the doubted sentences, and medmost's new wording."""
+    """Return whether the copy lacks at most the suspect sentences, and medmost's new wording."""
     kind = context.declared_kind(pair.kind)
     current, delivered = pair.emias.current, delivered_fields(pair)
     if case is None or pair.kind != RESULT or current is None or delivered is None:
@@ -234,7 +234,7 @@ def _is_copy_true(context: Context, pair: Pair, case: Case | None) -> bool:
 
 
 def _other_text(fields: Fields, case: Case) -> list[str]:
-    """Return the sentences of a result without its correction mark and the doubted ones."""
+    """Return the sentences of a result without its correction mark and the suspect ones."""
     named = {sentence_key(doubt.subject) for doubt in case.doubts if doubt.is_sentence}
     keys = map(sentence_key, sentences_in(without_correction(fields, written_correction(fields))))
     return [key for key in keys if key not in named]

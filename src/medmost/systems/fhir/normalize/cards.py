@@ -1,4 +1,4 @@
-"""Find the Patient that a resource names, and tell whether its context names the same person."""
+"""Find the Patient that a resource names, and determine whether its context names the same person."""
 
 from collections.abc import Iterable, Iterator
 
@@ -50,7 +50,7 @@ def _cards(query: Lookup, graph: Graph) -> list[Doc]:
 
 
 def other_patients(resource: Doc, context: Iterable[Doc], graph: Graph) -> Iterator[Doubt]:
-    """Yield a doubt for each order, Encounter, episode and Specimen that names another patient."""
+    """Yield a `Doubt` for each order, Encounter, episode and Specimen that names another patient."""
     own = cards_of(resource, graph)
     for holder in (part for entry in context for part in (entry, *objects(entry.get("contained")))):
         if holder.get("resourceType") in (*RESTRICTING_TYPES, "Specimen"):

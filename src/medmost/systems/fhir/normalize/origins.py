@@ -58,7 +58,7 @@ def walk_context(record: Normalized, resource: Doc, graph: Graph) -> tuple[list[
 
 
 def _follow(record: Normalized, name: str, query: Lookup, graph: Graph) -> list[Doc]:
-    """Return the targets of a reference. Hold the record if they fail, and doubt it if they are hidden."""
+    """Return the targets of a reference. A failed read holds the record; a hidden target needs a review."""
     found = graph.lookup(query)
     is_episode = query.type in EPISODE_TYPES
     if query in graph.refused:

@@ -23,7 +23,7 @@ from medmost.domain.results.marks import (
 )
 from medmost.domain.results.pair_part import Change, Correction, Shown
 from medmost.domain.states import Presence
-from medmost.domain.summaries import is_content
+from medmost.domain.summaries import CANCELLED, STATUS, is_content
 
 FINAL: Final = "final"
 _CONTENT: Final = ("status", CONCLUSION, ROWS)
@@ -94,6 +94,13 @@ def corrected_fields(kind: Kind, stated: Fields, current: Fields) -> list[str]:
         for field in fields
         if not all(part in _parts(field, current) for part in _parts(field, stated))
     ]
+
+
+def findings_differ(kind: Kind, before: Fields, after: Fields) -> bool:
+    """Return whether an edit outdates a signed file. Signing can itself confirm a preliminary result."""
+    is_confirmed = after.get(STATUS) == FINAL and before.get(STATUS) != CANCELLED
+    names = {*corrected_fields(kind, before, after), *corrected_fields(kind, after, before)}
+    return bool(names - {STATUS} if is_confirmed else names)
 
 
 def _parts(field: Field, fields: Fields) -> list[Any]:

@@ -104,5 +104,6 @@ class ResultPart(msgspec.Struct):
     kept_for: bytes = b""  # the digest of the clinic's content when that was found
     # When the record got another doctor, until that doctor's document is registered.
     doctor_changed_at: float = 0.0
+    corrected_at: datetime | None = None  # the clinic's time of the last version with other findings
     card_check: CardCheck | None = None
     erased_set: ErasedSet | None = None  # the pair continues it

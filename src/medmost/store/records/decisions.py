@@ -1,5 +1,6 @@
 """The stored form of everything in a pair but its two sides. It is flat, whereas `Pair` has parts."""
 
+from datetime import datetime
 from operator import attrgetter
 from typing import Literal
 
@@ -90,6 +91,7 @@ class Decisions(msgspec.Struct, rename=_STORED_NAMES, omit_defaults=True):
     card_check: CardCheck | None = None
     erased_set: ErasedSet | None = None
     waiting_since: float = 0.0
+    corrected_at: datetime | None = None
 
     @property
     def applicant(self) -> Applicant:

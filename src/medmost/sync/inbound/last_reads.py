@@ -10,11 +10,13 @@ from typing import Final
 
 from medmost.domain.errors import MedmostError
 from medmost.domain.pair import Pair
+from medmost.domain.pairing import undelivered_edits
 from medmost.domain.reads.read_purposes import LAST_READ
-from medmost.domain.reasons import reasons_of
+from medmost.domain.reasons import BLOCKING, reasons_of
 from medmost.domain.record import POLICY, Observation
 from medmost.domain.states import Presence
 from medmost.store.database import Database
+from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.inbound.ingest import ingest_read
 from medmost.sync.pairs.context import Context
@@ -29,7 +31,7 @@ RETRY_SECONDS: Final = 30.0
 
 type _Ref = tuple[str, str]
 """The data type and the ID of a record."""
-type _Sources = dict[_Ref, object]
+type Sources = dict[_Ref, object]
 """A document's record and card, each with the stored state that a change would replace."""
 
 
@@ -43,40 +45,44 @@ class LastReads:
         self._wanted: set[_Ref] = set()
         self._batch: asyncio.Task[set[_Ref] | None] | None = None
 
-    async def seconds_to_wait(self, pair: int) -> float | None:
+    async def seconds_to_wait(self, pair: int, before: Sources) -> float | None:
         """Read and ingest a pair's record. Return None if its document may be registered now.
 
+        `before` dates from the choice of the document, because a poll can store a change since then.
         After a change, the delivery is planned again at once. The signature stays if the file does.
         """
-        load = partial(self._sources, pair=pair)
-        before, _ = await self._database.read(load)
         self._wanted |= before.keys()
         if self._batch is None:
             self._batch = asyncio.create_task(self._read_wanted())
         if (returned := await asyncio.shield(self._batch)) is None:
             returned = await self._read_and_ingest(before.keys())
-        after, stored = await self._database.read(load)
+        after, stored = await self._database.read(partial(self._load, pair=pair))
         if after != before:
             return 0.0
+        if stored is None or not after:
+            return None
+        unread = before.keys() - returned
         # A version that only omits a note on the specimen does not wait for a record that was archived.
-        if stored is None or stored.result.has_unserved_file:
+        only_omits_note = stored.result.has_unserved_file and not undelivered_edits(stored.emias)
+        if only_omits_note and unread == {(stored.kind, stored.emias.ref)}:
             return None
         # The clinic's system is down, does not find the record, or has returned an older version of it.
-        is_unconfirmed = stored.reads.suspicion is not None or not returned.issuperset(before)
-        return RETRY_SECONDS if is_unconfirmed else None
+        return RETRY_SECONDS if unread or stored.reads.suspicion or reasons_of(stored) & BLOCKING else None
 
-    def _sources(self, tx: Transaction, pair: int) -> tuple[_Sources, Pair | None]:
-        """Return the sources of a pair's document and the pair, unless the clinic has deleted the record."""
+    def _load(self, tx: Transaction, pair: int) -> tuple[Sources, Pair | None]:
         row = self._context.load_pairs(tx, [pair]).get(pair)
-        if row is None or row.pair.emias.presence != Presence.HERE:
-            return {}, None
+        return (self.sources(tx, row), row.pair) if row else ({}, None)
+
+    def sources(self, tx: Transaction, row: PairRow) -> Sources:
+        """Return the sources of a pair's document, unless the clinic has deleted the record."""
+        if row.pair.emias.presence != Presence.HERE:
+            return {}
         card = current_card(tx, self._context, row.patient_index)
         # Versions are not compared: every read of a FHIR report whose order was deleted has a new one.
-        sources: _Sources = {
+        return {
             (item.kind, item.emias.ref or ""): (item.emias.doc, item.emias.current, reasons_of(item))
             for item in (row.pair, *([card.pair] if card else []))
         }
-        return sources, row.pair
 
     async def _read_wanted(self) -> set[_Ref] | None:
         """Read and ingest the wanted records together. Return None if that takes too long."""

@@ -83,6 +83,7 @@ ADDED = {
     "card_check": "due",
     "erased_set": {"version": 2, "content": "record", "source": "r1"},
     "waiting_since": 24.0,
+    "corrected_at": "2026-12-01T10:00:00Z",
     "review": [True, [b"a"], "anna", 25.0],
     "is_released": True,
     "is_listed": True,

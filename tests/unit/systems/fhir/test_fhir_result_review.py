@@ -6,6 +6,7 @@ from unittest.mock import AsyncMock
 
 import pytest
 
+from medmost.domain.errors import Transient
 from medmost.domain.record import Side
 from medmost.domain.rollout.stages import Stage
 from medmost.domain.states import DocumentState
@@ -26,6 +27,7 @@ from medmost.sync.rereads import current_versions
 from medmost.sync.rereads.promises import stated_times
 from medmost.sync.rereads.verification import Verification
 from medmost.systems.error_mapping import lost_response_error
+from medmost.translation import verbatim
 from medmost.upgrades.result_review import ResultReview
 from support.console.server import app_of
 from support.documents.clinic import (
@@ -305,6 +307,33 @@ async def test_document_is_replaced_although_a_result_is_missing(tmp_path, missi
         await (await upgrade()).run_for_command()
         await deliver(app)
         await replace_unserved_file(app, register, tmp_path)
+
+
+@pytest.mark.parametrize("is_corrected", [False, True], ids=["outage", "corrected and then missing"])
+async def test_version_without_a_note_needs_its_last_read_unless_archived(tmp_path, is_corrected) -> None:
+    clinic = clinic_with("shared", "withheld")
+    register = Register()
+
+    async def fail(*_):
+        raise Transient("MM-SYS-DOWN", verbatim("down"))
+
+    async with released(clinic, tmp_path, register) as (app, upgrade):
+        await register_all(app, register, tmp_path)
+        await (await upgrade()).run_for_command()
+        if is_corrected:
+            clinic.put(clinic.server.records["DiagnosticReport"]["shared"] | {"conclusion": "Анемия"})
+        await deliver(app)
+        (document,) = await waiting(app)
+        with pytest.MonkeyPatch.context() as patch:
+            if is_corrected:
+                archive(clinic, "shared")
+            else:
+                patch.setattr(clinic.system, "read", fail)
+            await register_all(app, register, tmp_path)
+        assert document.uid not in register.received
+        app.context.clock.skipped_seconds += 31
+        await deliver(app)
+        assert (document.uid in register.received) != is_corrected
 
 
 @pytest.mark.parametrize("own", [[], [ref("Specimen/plain")], [ref("#u")]])

@@ -36,8 +36,9 @@ from medmost.store.channels import documents
 from medmost.store.channels.documents import StoredDocument
 from medmost.store.database import Database
 from medmost.store.records.pairs import PairRow
+from medmost.store.repeated_reads import sharing_reads
 from medmost.store.transaction import Transaction
-from medmost.sync.inbound.last_reads import LastReads
+from medmost.sync.inbound.last_reads import LastReads, Sources
 from medmost.sync.pairs.context import Context
 from medmost.systems.channels import RegistryDifference
 from medmost.systems.contract import Accepted, Cursor, HandsOverDocuments, Page, Unready, Write
@@ -120,7 +121,7 @@ class RemdChannel:
         if self._emias is not None:
             return await self._write_from_emias(self._emias, write)
         self._check_certificate()
-        document = await self._document_for(write)
+        document, sources = await self._document_for(write)
         if document is WaitReason.FINAL and write.ref is not None:
             raise cannot_cancel_error()
         if isinstance(document, WaitReason):
@@ -131,28 +132,32 @@ class RemdChannel:
             if isinstance(signed, Unready):
                 return signed
             document = signed
-        return await self._countersign_and_submit(document, write)
+        return await self._countersign_and_submit(document, write, sources)
 
-    async def _document_for(self, write: Write) -> StoredDocument | WaitReason:
+    async def _document_for(self, write: Write) -> tuple[StoredDocument | WaitReason, Sources]:
         """Create or load the document of a write. Rendering does not occupy the database's writer."""
         while True:
-            plan = await self._plan(write)
+            plan, sources = await self._plan(write)
             if isinstance(plan.outcome, StoredDocument):
                 approved = await self._rules.approve(plan.outcome, is_first=plan.is_first)
                 if isinstance(approved, WaitReason):
-                    return approved
+                    return approved, sources
                 plan = replace(plan, outcome=approved)
             if plan.changes_nothing:
-                return plan.outcome
+                return plan.outcome, sources
             store = partial(signing_queue.store_plan, context=self._context, plan=plan)
             if (outcome := await self._database.write_grouped(store)) is not None:
-                return outcome
+                return outcome, sources
 
-    async def _plan(self, write: Write) -> signing_queue.DocumentPlan:
+    async def _plan(self, write: Write) -> tuple[signing_queue.DocumentPlan, Sources]:
         """Choose the document of a write, and report an error in its template."""
-        plan = partial(signing_queue.plan_document, context=self._context, drafts=self._drafts, write=write)
+
+        def choose(tx: Transaction) -> tuple[signing_queue.DocumentPlan, Sources]:
+            plan = signing_queue.plan_document(tx, self._context, self._drafts, write)
+            return plan, self._last_reads.sources(tx, plan.row)
+
         try:
-            return await self._database.read(plan)
+            return await self._database.read(lambda tx: choose(sharing_reads(tx)))
         except Fatal as error:
             if error.code != TEMPLATE_ERROR:
                 raise
@@ -169,12 +174,12 @@ class RemdChannel:
     ) -> Observation | Accepted | Unready:
         """Fetch the record's signed file from EMIAS and submit it."""
 
-        def load(tx: Transaction) -> tuple[PairRow, StoredDocument | None]:
+        def load(tx: Transaction) -> tuple[PairRow, StoredDocument | None, Sources]:
             row = signing_queue.row_of(tx, self._context, write)
             versions = documents.of_pair(tx, self._context.cipher, row.pair.id)
-            return row, signing_queue.latest_unconfirmed(versions)
+            return row, signing_queue.latest_unconfirmed(versions), self._last_reads.sources(tx, row)
 
-        row, document = await self._database.read(load)
+        row, document, sources = await self._database.read(load)
         if document is None and row.pair.emias.presence == Presence.GONE:  # EMIAS has nothing to sign
             raise cannot_cancel_error()
         if document is None:
@@ -200,10 +205,10 @@ class RemdChannel:
                 document = imported
         if document is None:
             return Unready(WaitReason.SIGNATURE, SIGNATURE_POLL_SECONDS)
-        return await self._countersign_and_submit(document, write)
+        return await self._countersign_and_submit(document, write, sources)
 
     async def _countersign_and_submit(
-        self, document: StoredDocument, write: Write
+        self, document: StoredDocument, write: Write, sources: Sources
     ) -> Observation | Accepted | Unready:
         """Add the organization's signature to a document that the doctor has signed, and submit it."""
         # A signature that is made before the wait would outlast the replacement of a rejected certificate.
@@ -221,7 +226,7 @@ class RemdChannel:
             )
         if self._registration is None:
             return Unready(WaitReason.REGISTRY)
-        return await self._submit(self._registration, document, write)
+        return await self._submit(self._registration, document, write, sources)
 
     async def _wait_for_organization(self, document: StoredDocument) -> Unready | None:
         """Return the wait of a document whose organization is blocked, or None if it may be sent now."""
@@ -258,7 +263,7 @@ class RemdChannel:
             await self._registration.remd.close()
 
     async def _submit(
-        self, registration: Registration, document: StoredDocument, write: Write
+        self, registration: Registration, document: StoredDocument, write: Write, sources: Sources
     ) -> Observation | Accepted | Unready:
         """Register a document in РЭМД.
 
@@ -280,7 +285,7 @@ class RemdChannel:
         if response is None:
             if unconfirmed and (wait := await self._wait_for_organization(document)):
                 return wait
-            if wait := await self._wait_for_last_read(document, write):
+            if wait := await self._wait_for_last_read(document.pair, write, sources):
                 return wait
             response = await registration.submit_document(document, None if outdated else write)
         record_response = partial(
@@ -300,12 +305,12 @@ class RemdChannel:
             raise response.error
         return as_observation(stored.document or document)
 
-    async def _wait_for_last_read(self, document: StoredDocument, write: Write) -> Unready | None:
+    async def _wait_for_last_read(self, pair: int, write: Write, sources: Sources) -> Unready | None:
         """Read the record again. A canceling version does not wait for that, because it removes values."""
         fields = signing_queue.fields_to_send(self._context, write.kind, write.doc)
         if is_canceled_result(write.kind, fields):
             return None
-        seconds = await self._last_reads.seconds_to_wait(document.pair)
+        seconds = await self._last_reads.seconds_to_wait(pair, sources)
         return None if seconds is None else Unready(WaitReason.LAST_READ, seconds)
 
     async def _sign_with_command(self, document: StoredDocument) -> StoredDocument | Unready:

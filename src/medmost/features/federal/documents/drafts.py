@@ -93,6 +93,7 @@ _FULL_NAME: Final = re.compile(
     r"([А-ЯЁ-]{2,})\s+([А-ЯЁ-]{2,})(?<!ич)(?<!вна)(?<!чна)\s+([А-ЯЁ-]+(?:ич|вна|чна))", re.IGNORECASE
 )
 """A last name, a first name and a patronymic. Only the patronymic's ending proves this order."""
+_ABOUT_SIGNER: Final = re.compile("ФРМР|ФРМО")  # the registers of medical staff and of organizations
 
 
 class Wording(Enum):
@@ -318,14 +319,16 @@ class DraftBuilder:
         doc, source = self._source_of(tx, row)
         record = with_doctor_names(_empty_record(kind) | source | (sent_fields or {}))
         signed = stored if signed_edition else None
-        signer = preferred_signer(doc)
+        # An earlier release's file keeps its signer and clinic, unless РЭМД has rejected it because of them.
+        is_kept = wording is not Wording.CURRENT and stored and not _ABOUT_SIGNER.search(stored.rejection)
+        signer = {} if is_kept else preferred_signer(doc)
         # A file that another performer has signed is not signed again only because a doctor is preferred.
         if signed is None or _digits(signed.doctor) == _digits(signer.get("doctor_snils")):
             record |= signer
         clinic = str(record.get("organization_oid") or sole_employer(doc))
         kept = published_clinic(tx, self._context, row.pair) if version > 1 else ""
         kept = clinic_in(signed.file) if signed else kept
-        employer = record["organization_oid"] = _clinic_of_document(doc, record, kept)
+        employer = record["organization_oid"] = _clinic_of_document({} if is_kept else doc, record, kept)
         created = self._time(created_at)
         registered = documents.registered_edition(tx, row.pair.id) if version > 1 else None
         edition = self.editions.get(signed_edition or "")

@@ -7,7 +7,7 @@ import msgspec
 
 from medmost.domain.errors import Refused
 from medmost.domain.record import Doc
-from medmost.domain.results.corrections import corrected_fields
+from medmost.domain.results.corrections import findings_differ
 from medmost.domain.states import DocumentState
 from medmost.features.federal.documents.cda.parse import DocumentHeader, read_header
 from medmost.features.federal.documents.cda.times import parse_timestamp
@@ -91,11 +91,13 @@ def import_signed_file(
     uid = document_uid(context, row.pair.id, header.version, checked.file)
     existing = next((item for item in versions if item.uid == uid), None)
     # The registered file may contradict a card that has been corrected since (rule: document-follows-card).
-    if existing and (existing.state in PUBLISHED or _is_outdated(context, row, existing, checked, record)):
+    if existing and existing.state in PUBLISHED:
         return None
     error = _check_patient(tx, context, drafts, row, header) or _check_date(
         tx, drafts, edition.number, header
     )
+    if _is_outdated(context, row, existing, checked, record):
+        return None
     if existing:
         return error or _with_current_signatures(tx, context, existing, checked)
     last_registered = max((item.version for item in versions if item.state in PUBLISHED), default=0)
@@ -135,21 +137,26 @@ def import_signed_file(
 
 
 def _is_outdated(
-    context: Context, row: PairRow, document: StoredDocument, checked: CheckedFile, record: Doc
+    context: Context, row: PairRow, stored: StoredDocument | None, checked: CheckedFile, record: Doc
 ) -> bool:
-    """Return whether the findings have changed since a file was fetched and signed (rule: last-read).
+    """Return whether the findings have changed since a file was signed (rule: last-read).
 
     A doctor who edits a record and signs it at once has a current file, although its read finds a change.
     """
-    kind = context.declared_kind(document.kind)
-    before, after = (
-        fields_to_send(context, kind.name, doc) for doc in (document.contents.record or record, record)
-    )
-    if not (corrected_fields(kind, before, after) or corrected_fields(kind, after, before)):
-        return False
-    signed_at = signing_time(checked.by_doctor.der)
-    changed_at = row.pair.emias.stamp
-    return signed_at is None or changed_at is None or signed_at + SAVING_TIME < changed_at
+    kind = context.declared_kind(row.pair.kind)
+    corrected_at = row.pair.result.corrected_at
+    if stored is not None:
+        before, after = (
+            fields_to_send(context, kind.name, doc) for doc in (stored.contents.record or record, record)
+        )
+        if not findings_differ(kind, before, after):
+            return False
+        corrected_at = corrected_at or row.pair.emias.stamp  # release 0.12.0 has stored no such time
+    if corrected_at is None:
+        return stored is not None
+    created = parse_timestamp(checked.header.created)  # it may have no seconds
+    signed_at = signing_time(checked.by_doctor.der) or (created and created + timedelta(minutes=1))
+    return signed_at is not None and signed_at + SAVING_TIME < corrected_at
 
 
 def _with_current_signatures(

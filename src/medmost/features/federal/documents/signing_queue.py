@@ -104,7 +104,6 @@ def plan_document(tx: Transaction, context: Context, drafts: DraftBuilder, write
         Refused MM-DOC-FIELD, MM-DOC-NONE: The record is missing data that the document requires.
         Refused MM-DOC-DOCTOR: The doctor has left the clinic.
     """
-    tx = sharing_reads(tx)
     row = row_of(tx, context, write)
     versions = documents.of_pair(tx, context.cipher, row.pair.id)
     if unconfirmed := latest_unconfirmed(versions):

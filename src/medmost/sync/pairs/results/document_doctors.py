@@ -4,7 +4,7 @@ from typing import Final
 
 from medmost.domain.pair import Pair
 from medmost.domain.record import Fields, Observation, Side
-from medmost.domain.results.corrections import keeps_wording
+from medmost.domain.results.corrections import findings_differ, keeps_wording
 from medmost.domain.results.document_facts import document_facts
 from medmost.domain.states import DocumentState, Presence
 from medmost.mapping.doctor_marks import doctor_has_left, preferred_signer
@@ -18,12 +18,15 @@ _NAME: Final = "doctor_name"
 _SNILS: Final = "doctor_snils"
 
 
-def record_doctor_change(work: WorkingSet, pair: Pair, previous: Fields | None) -> None:
-    """Record that an edit may name another doctor. The merge cannot tell, because a copy has no SNILS."""
-    if not work.context.declared_kind(pair.kind).sole_writer_sides:
+def record_edit(work: WorkingSet, pair: Pair, previous: Fields | None) -> None:
+    """Record when an edit has changed a document's findings, and that it may name another doctor."""
+    kind = work.context.declared_kind(pair.kind)
+    if not (kind.sole_writer_sides and (current := pair.emias.current)):
         return
-    if _snils_in(pair.emias.current) not in ("", _snils_in(previous)):
+    if _snils_in(current) not in ("", _snils_in(previous)):  # the merge cannot tell: a copy has no SNILS
         pair.result.doctor_changed_at = work.now
+    if previous and findings_differ(kind, previous, current):
+        pair.result.corrected_at = pair.emias.stamp
 
 
 def has_other_facts(pair: Pair, read: Observation) -> bool:

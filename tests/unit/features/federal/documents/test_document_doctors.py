@@ -52,7 +52,7 @@ async def registered(folder, kind="result"):
 
 def as_released(patch) -> None:
     patch.setattr(replan, "compare_doctors", lambda *_: None)
-    patch.setattr(single_record, "record_doctor_change", lambda *_: None)
+    patch.setattr(single_record, "record_edit", lambda *_: None)
 
 
 async def test_new_name_appears_only_with_the_next_correction(tmp_path) -> None:

@@ -16,6 +16,8 @@ from medmost.domain.errors import Fatal
 from medmost.domain.states import DocumentState
 from medmost.features.daily_work.tasks.schemas import ListTasks
 from medmost.features.federal.documents import cli
+from medmost.features.federal.documents.cda.parse import read_header
+from medmost.features.federal.documents.cda.preview import read_preview
 from medmost.features.federal.documents.rules import validator
 from medmost.features.federal.documents.rules.install import install_package
 from medmost.features.federal.documents.rules.package import Package
@@ -151,6 +153,25 @@ async def test_document_that_does_not_pass_every_rule_is_rejected(env, tmp_path:
     env.emias.put("vaccination", record("vaccination"))
     await deliver(env)
     assert (await waiting(env), await env.states("vaccination")) == ([], {"refused": 1})
+
+
+async def test_vaccination_is_registered_after_the_command_has_passed(env, command, tmp_path: Path) -> None:
+    register = Register()
+    register.connect(env)
+    env.emias.put("vaccination", record("vaccination", series="Т-4471"))
+    await deliver(env)
+    assert await waiting(env) == []
+    assert (await command(archive(tmp_path, "good"))).exit_code == 0
+    await DRAFTS[env.engine].validator.aclose()
+    await restart(env, tmp_path, remd=register.at(tmp_path), editions=DRAFT)
+    await sign_all(env, tmp_path)
+    ((uid, (_, card)),) = register.cards.items()
+    assert card.text("kind") == "220"
+    await register.work()
+    assert await env.states("vaccination") == {"level": 1}
+    file = await register.file(uid)
+    assert read_header(file).template_id == EDITIONS["220"].template_id
+    assert "Т-4471" in " ".join(read_preview(file).lines)
 
 
 async def test_only_unsigned_first_versions_need_the_package(env, tmp_path: Path) -> None:

@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from asn1crypto import cms
 from lxml import etree
 
 from contract.system_harness import MemoryVault
@@ -37,7 +38,12 @@ class SignedFileSource:
 
 
 async def signed_document(
-    env: MemoryEnv, directory: Path, ref: str, version: int, other_policy: bytes = b""
+    env: MemoryEnv,
+    directory: Path,
+    ref: str,
+    version: int,
+    other_policy: bytes = b"",
+    created: datetime = CREATED,
 ) -> SignedFile:
     """Return a record's document as signed in EMIAS, optionally with `other_policy` as its policy number."""
 
@@ -45,7 +51,7 @@ async def signed_document(
         ids = pairs.ids_in_states(tx, ["result"], ["behind", "level"], 10)
         rows = pairs.by_ids(tx, env.context.cipher, ids).values()
         row = next(row for row in rows if row.pair.side(Side.EMIAS).ref == ref)
-        draft = DraftBuilder(env.context, EDITIONS).build(tx, row, version, created_at=CREATED.timestamp())
+        draft = DraftBuilder(env.context, EDITIONS).build(tx, row, version, created_at=created.timestamp())
         assert draft.problems == ()
         return draft.body, draft.doctor
 
@@ -95,43 +101,100 @@ async def test_registered_file_is_served_until_emias_signs_one_for_a_corrected_c
         assert len(register.registered) == 2
 
 
+def dated(signed: SignedFile, at: datetime | None) -> SignedFile:
+    """Return a file whose signature has another signing time, or none."""
+    content = cms.ContentInfo.load(signed.by_doctor)
+    (signer,) = content["content"]["signer_infos"]
+    attributes = [item for item in signer["signed_attrs"] if item["type"].native != "signing_time"]
+    times = [{"type": "signing_time", "values": [cms.Time({"utc_time": at})]}] if at else []
+    signer["signed_attrs"] = attributes + times
+    return SignedFile(signed.file, content.dump(force=True))
+
+
+CORRECTED = {"conclusion": "Исправлено"}
+NEW_LINK = {"documentUrl": "https://emias.example.org/2.pdf"}
+
+
+@pytest.mark.parametrize("is_polled", [False, True], ids=["last read", "polled first"])
+@pytest.mark.parametrize("has_time", [True, False], ids=["signing time", "file's date"])
 @pytest.mark.parametrize(
-    ("change", "minutes_after_signature", "is_registered"),
+    ("status", "change", "minutes_after_signature", "is_registered"),
     [
-        ({"conclusion": "Исправлено"}, 2, False),
-        ({"status": "CANCELLED"}, 2, False),
-        ({"conclusion": "Исправлено"}, 0, True),  # the doctor has saved the record and its signature together
-        ({"documentUrl": "https://emias.example.org/2.pdf"}, 2, True),
+        ("final", CORRECTED, 2, False),
+        ("final", {"conclusion": None}, 2, False),
+        ("final", {"status": "CANCELLED"}, 2, False),
+        ("cancelled", {"status": "FINAL"}, 2, False),
+        ("final", CORRECTED, 0, True),  # the doctor has saved the record and its signature together
+        ("final", CORRECTED, -2, True),
+        ("final", NEW_LINK, 2, True),
+        ("preliminary", {"status": "FINAL"}, 2, True),  # the signing has confirmed the result
     ],
 )
 async def test_file_that_was_signed_before_a_correction_waits_for_another(
-    tmp_path: Path, change: dict[str, str], minutes_after_signature: int, is_registered: bool
+    tmp_path: Path, status, change, minutes_after_signature, is_registered, has_time, is_polled
 ) -> None:
     register = Register()
     emias = SignedFileSource()
     clock = ManualClock()
+    signed_at = CREATED.astimezone(UTC) + timedelta(seconds=50)
     async with clinic(tmp_path, clock=clock, remd=register.at(tmp_path), emias=emias) as env:
         register.connect(env)
         ref = env.emias.put("result", record("result"))
         await deliver(env)
-        emias.files[ref] = await signed_document(env, tmp_path, ref, 1)
-        changed_at = datetime.now(UTC) + timedelta(minutes=minutes_after_signature)
+        signed = await signed_document(env, tmp_path, ref, 1)
+        env.emias.put("result", record("result", status=status), ref, signed_at - timedelta(hours=1))
+        await deliver(env)
+        emias.files[ref] = dated(signed, signed_at if has_time else None)
+        changed_at = signed_at + timedelta(minutes=minutes_after_signature)
         env.emias.put("result", env.emias.doc("result", ref) | change, ref, changed_at)
+        if is_polled:
+            await env.engine.poll_once()
         for _ in range(2):
             clock.at += 301
-            while await env.engine.deliverers[
-                Side.GOSUSLUGI
-            ]._run_once():  # only the last read finds the change
+            while await env.engine.deliverers[Side.GOSUSLUGI]._run_once():
                 pass
         await register.work()
         assert len(register.received) == is_registered
-        if not is_registered and "conclusion" in change:
+        if not is_registered and change == CORRECTED:
             assert await env.states("result") == {"behind": 1}
-            emias.files[ref] = await signed_document(env, tmp_path, ref, 1)
+            signed = await signed_document(env, tmp_path, ref, 1, created=changed_at)
+            emias.files[ref] = dated(signed, changed_at if has_time else None)
             clock.at += 301
             await deliver(env)
             await register.work()
             assert list(register.registered.values()) == [emias.files[ref].file]
+
+
+@pytest.mark.parametrize("version", [1, 2])
+@pytest.mark.parametrize(("minutes_after_correction", "is_registered"), [(-2, False), (2, True)])
+async def test_later_change_of_other_values_does_not_move_the_time_of_a_correction(
+    tmp_path: Path, version: int, minutes_after_correction: int, is_registered: bool
+) -> None:
+    register = Register()
+    emias = SignedFileSource()
+    clock = ManualClock()
+    corrected_at = CREATED.astimezone(UTC) + timedelta(hours=1)
+    async with clinic(tmp_path, clock=clock, remd=register.at(tmp_path), emias=emias) as env:
+        register.connect(env)
+        ref = env.emias.put("result", record("result"))
+        await deliver(env)
+        if version == 2:
+            emias.files[ref] = await signed_document(env, tmp_path, ref, 1)
+            clock.at += 301
+            await deliver(env)
+            await register.work()
+        for change, hours in ((CORRECTED, 0), (NEW_LINK, 1)):
+            changed_at = corrected_at + timedelta(hours=hours)
+            env.emias.put("result", env.emias.doc("result", ref) | change, ref, changed_at)
+            await deliver(env)
+        env.emias.edit("policy", *env.emias.refs("policy"), phone="+79160000001")
+        signed = await signed_document(env, tmp_path, ref, version)
+        emias.files[ref] = dated(signed, corrected_at + timedelta(minutes=minutes_after_correction))
+        for _ in range(2):
+            clock.at += 301
+            await deliver(env)
+        await register.work()
+        assert (signed.file in register.registered.values()) == is_registered
 
 
 async def test_rejected_signature_is_fetched_again(tmp_path: Path) -> None:

@@ -296,6 +296,7 @@ async def test_another_person_with_the_number_starts_a_new_set(site):
     await run(site.app, ReleasePair(pair=await site.pair()))
     await site.sign()
     assert (site.versions(), await site.tasks()) == ([[1], [1]], ["not_withdrawn"])
+    assert await site.warnings() == []  # the old document is the erased person's
 
 
 async def correct_card(site, **values):

@@ -7,6 +7,7 @@ import pytest
 from medmost.domain.errors import Transient
 from medmost.domain.record import Side
 from medmost.features.daily_work.tasks import grouping
+from medmost.features.federal.documents.channel import RemdChannel
 from medmost.sync.inbound import last_reads
 from medmost.translation import verbatim
 from support.documents import clinic as remd
@@ -53,6 +54,64 @@ async def test_only_an_unchanged_document_is_registered(site, tmp_path, kind, ch
     env.emias.edit(kind, *env.emias.refs(kind), **change)
     await sign_without_a_poll(env, register, tmp_path)
     assert (len(register.received), len(await remd.waiting(env))) == (registered, unsigned)
+
+
+@pytest.mark.parametrize(
+    ("kind", "change", "registered"),
+    [
+        ("policy", {"phone": "+79160000001"}, 1),
+        ("result", {"conclusion": "Исправлено"}, 0),
+        ("result", {"confidentialityCode": "NOPAT"}, 0),
+        ("result", {"policyNumber": BORIS}, 0),
+        ("result", None, 0),
+        ("policy", {"birthDate": "1991-02-03"}, 0),
+    ],
+)
+@pytest.mark.parametrize("step", ["write", "_countersign_and_submit"])
+async def test_change_that_is_polled_during_the_delivery_counts(
+    site, tmp_path, monkeypatch, step, kind, change, registered
+):
+    env, register = site
+    proceed = getattr(RemdChannel, step)
+
+    async def poll_and_proceed(*arguments):
+        monkeypatch.setattr(RemdChannel, step, proceed)
+        if change is None:
+            env.emias.remove(kind, *env.emias.refs(kind))
+        else:
+            env.emias.edit(kind, *env.emias.refs(kind), **change)
+        await env.engine.poll_once()
+        return await proceed(*arguments)
+
+    monkeypatch.setattr(RemdChannel, step, poll_and_proceed)
+    await sign_without_a_poll(env, register, tmp_path)
+    assert len(register.received) == registered
+
+
+async def test_document_waits_while_the_clinic_returns_an_older_version(site, tmp_path, monkeypatch):
+    env, register = site
+    (ref_,) = env.emias.refs("result")
+    older = await env.emias.read("result", ref_)
+    env.emias.edit("result", ref_, conclusion="Исправлено")
+    await remd.deliver(env)
+    read = env.emias.read
+
+    async def read_older(kind, ref):
+        return older if ref == ref_ else await read(kind, ref)
+
+    await remd.sign_all(env, tmp_path)
+    await register.work()
+    env.emias.edit("result", ref_, conclusion="Исправлено снова")
+    await remd.deliver(env)
+    env.context.clock.at += 3600
+    with monkeypatch.context() as patch:
+        patch.setattr(env.emias, "read", read_older)
+        for _ in range(3):
+            await sign_without_a_poll(env, register, tmp_path)
+            env.context.clock.at += 31
+    assert len(register.received) == 1
+    await sign_without_a_poll(env, register, tmp_path)
+    assert len(register.registered) == 2
 
 
 async def test_document_waits_for_the_clinic_but_its_canceling_version_does_not(site, tmp_path, monkeypatch):

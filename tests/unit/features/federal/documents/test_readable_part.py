@@ -7,14 +7,16 @@ from medmost.domain.states import DocumentState
 from medmost.features.federal.documents.cda.preview import read_preview
 from medmost.features.federal.documents.drafts import DraftBuilder, Wording
 from medmost.store.channels import documents
-from medmost.systems.fhir.normalize import report
-from support.documents.clinic import CHANNELS, deliver, restart, sign_all, waiting
-from support.documents.fhir_laboratory import BLOOD, documents_in, hemoglobin, laboratory, signed_report
+from medmost.systems.fhir.identifiers import SNILS
+from medmost.systems.fhir.normalize import participants, report
+from support.documents.clinic import CHANNELS, DOCTOR, deliver, restart, sign_all, waiting
+from support.documents.fhir_laboratory import BLOOD, NSI, documents_in, hemoglobin, laboratory, signed_report
 from support.documents.samples import MAPPINGS, example, make
 from support.documents.schematron import FOLDER, MISSING, schema, validation_errors
 from support.fakes.remd import Register
-from support.memory.fhir_clinic import ref
+from support.memory.fhir_clinic import coded, ref
 from support.memory.fhir_upgrade import verify
+from support.memory.upgrades import run_step
 
 pytestmark = pytest.mark.slow
 IN_HEADER = "the header states it, and a viewer shows the header above the sections"
@@ -216,3 +218,58 @@ async def test_last_read_corrects_a_file_that_was_unsigned_at_the_upgrade(tmp_pa
             assert register.received == []
             (document,) = await waiting(app)
     assert coded_specimens(document.contents.file) == ["Кровь венозная", "Моча"]
+
+
+async def test_record_is_read_again_before_its_doctor_gets_the_new_file(tmp_path) -> None:
+    clinic = laboratory()
+    clinic.put(*two_values(["u", "urine"], "u", "urine"))
+    register = Register()
+    with pytest.MonkeyPatch.context() as patch:
+        write_without_explanations(patch)
+        async with clinic.synchronized(tmp_path, documents_in(tmp_path), channels=CHANNELS) as app:
+            register.connect(app)
+            await deliver(app)
+            patch.undo()
+            await run_step(app, "upgrade.episodes")  # the migration repeats this step
+            await restart(app, tmp_path, remd=register.at(tmp_path))
+            await app.synchronize()
+            await sign_all(app, tmp_path)
+            await register.work()
+    assert list(map(coded_specimens, register.registered.values())) == [["Кровь венозная", "Моча"]]
+
+
+@pytest.mark.parametrize(
+    ("code", "signers"), [("PATIENT_MPI_MISMATCH", []), ("POSITION_TO_ROLE_MISMATCH", [DOCTOR])]
+)
+async def test_preferred_doctor_signs_a_rejected_file_only_if_its_signer_was_the_cause(
+    tmp_path, code, signers
+) -> None:
+    clinic = laboratory()
+    stored = clinic.server.records
+    nurse = {
+        "id": "nurse",
+        "practitioner": ref("Practitioner/nurse"),
+        "code": [coded("171", NSI + "11.1002")],
+    }
+    clinic.put(
+        stored["Practitioner"]["doctor"]
+        | {"id": "nurse", "identifier": [{"system": SNILS, "value": "20030040149"}]},
+        stored["PractitionerRole"]["role"] | nurse,
+        signed_report(
+            "Observation/o", resultsInterpreter=[ref("PractitionerRole/nurse"), ref("PractitionerRole/role")]
+        ),
+    )
+    register = Register()
+    with pytest.MonkeyPatch.context() as patch:
+        write_without_explanations(patch)
+        patch.setattr(participants, "add_document_facts", lambda *_, **__: None)
+        async with clinic.synchronized(tmp_path, documents_in(tmp_path), channels=CHANNELS) as app:
+            register.connect(app)
+            await restart(app, tmp_path, remd=register.at(tmp_path))
+            await sign_all(app, tmp_path)
+            await register.work(code)
+            patch.undo()
+            await verify(clinic, app, "result")
+            await deliver(app)
+            await register.work(code)
+            assert [document.contents.doctor for document in await waiting(app)] == signers

@@ -154,7 +154,7 @@ class RemdChannel:
 
         def choose(tx: Transaction) -> tuple[signing_queue.DocumentPlan, Sources]:
             plan = signing_queue.plan_document(tx, self._context, self._drafts, write)
-            return plan, self._last_reads.sources(tx, plan.row)
+            return plan, self._last_reads.sources(tx, plan.row.pair.id)
 
         try:
             return await self._database.read(lambda tx: choose(sharing_reads(tx)))
@@ -177,7 +177,7 @@ class RemdChannel:
         def load(tx: Transaction) -> tuple[PairRow, StoredDocument | None, Sources]:
             row = signing_queue.row_of(tx, self._context, write)
             versions = documents.of_pair(tx, self._context.cipher, row.pair.id)
-            return row, signing_queue.latest_unconfirmed(versions), self._last_reads.sources(tx, row)
+            return row, signing_queue.latest_unconfirmed(versions), self._last_reads.sources(tx, row.pair.id)
 
         row, document, sources = await self._database.read(load)
         if document is None and row.pair.emias.presence == Presence.GONE:  # EMIAS has nothing to sign

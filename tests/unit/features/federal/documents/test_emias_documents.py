@@ -13,6 +13,7 @@ from lxml import etree
 
 from contract.system_harness import MemoryVault
 from medmost.domain.record import Side
+from medmost.features.federal.documents.channel import RemdChannel
 from medmost.features.federal.documents.drafts import DraftBuilder
 from medmost.store.records import pairs
 from medmost.store.transaction import Transaction
@@ -23,6 +24,7 @@ from medmost.systems.http.transport import HttpRequest, HttpResponse
 from medmost.systems.settings import EmiasSettings
 from support.documents.clinic import clinic, deliver, record, restart, signature
 from support.documents.samples import CREATED, EDITIONS
+from support.fakes.fer_hub import BORIS
 from support.fakes.remd import Register
 from support.memory.app import ManualClock, MemoryEnv
 
@@ -195,6 +197,32 @@ async def test_later_change_of_other_values_does_not_move_the_time_of_a_correcti
             await deliver(env)
         await register.work()
         assert (signed.file in register.registered.values()) == is_registered
+
+
+@pytest.mark.parametrize("change", [{"confidentialityCode": "NOPAT"}, {"policyNumber": BORIS}, CORRECTED])
+async def test_change_that_is_polled_after_the_claim_stops_a_file(
+    tmp_path: Path, monkeypatch, change
+) -> None:
+    register = Register()
+    emias = SignedFileSource()
+    clock = ManualClock()
+    async with clinic(tmp_path, clock=clock, remd=register.at(tmp_path), emias=emias) as env:
+        register.connect(env)
+        ref = env.emias.put("result", record("result"))
+        await deliver(env)
+        emias.files[ref] = dated(await signed_document(env, tmp_path, ref, 1), CREATED.astimezone(UTC))
+        write = RemdChannel.write
+
+        async def poll_and_write(*arguments):
+            monkeypatch.setattr(RemdChannel, "write", write)
+            env.emias.put("result", env.emias.doc("result", ref) | change, ref, CREATED + timedelta(hours=1))
+            await env.engine.poll_once()
+            return await write(*arguments)
+
+        monkeypatch.setattr(RemdChannel, "write", poll_and_write)
+        clock.at += 301
+        await deliver(env)
+        assert (RemdChannel.write, register.received) == (write, [])
 
 
 async def test_rejected_signature_is_fetched_again(tmp_path: Path) -> None:

@@ -24,6 +24,7 @@ from medmost.store.channels import documents
 from medmost.store.records import pairs
 from medmost.store.records.reads import rechecks
 from medmost.sync.inbound.ingest import ingest_mapped
+from medmost.sync.pairs import replan
 from medmost.sync.rereads.due_pairs import recheck_next_batch
 from medmost.sync.rereads.patient_links import read_pending_records
 from medmost.upgrades import document_people
@@ -317,6 +318,21 @@ async def test_document_under_another_snils_is_withdrawn_and_registered_anew(sit
     await site.sign()
     assert (site.versions(), await site.served()) == ([[1], [1]], [False, True])
     assert (await site.letter()).count("REMD number") == 1
+
+
+async def test_record_that_leaves_its_set_belongs_to_its_patient_before_any_read(site, monkeypatch):
+    owners = []
+    leave_set = replan.leave_set
+
+    def leave_and_record(work, row):
+        patient = row.patient_index
+        successor = leave_set(work, row)
+        owners.append((row.patient_index == patient, successor.patient_index == patient))
+        return successor
+
+    monkeypatch.setattr(replan, "leave_set", leave_and_record)
+    await correct_card(site, snils="200-300-401 49")
+    assert owners == [(True, True)]
 
 
 async def test_consent_that_is_withdrawn_before_a_corrected_snils_is_reviewed(site):

@@ -12,7 +12,7 @@ from medmost.domain.errors import MedmostError
 from medmost.domain.pair import Pair
 from medmost.domain.pairing import undelivered_edits
 from medmost.domain.reads.read_purposes import LAST_READ
-from medmost.domain.reasons import BLOCKING, reasons_of
+from medmost.domain.reasons import reasons_of
 from medmost.domain.record import POLICY, Observation
 from medmost.domain.states import Presence
 from medmost.store.database import Database
@@ -66,7 +66,7 @@ class LastReads:
         if only_omits_note and unread == {(stored.kind, stored.emias.ref)}:
             return None
         # The clinic's system is down, does not find the record, or has returned an older version of it.
-        return RETRY_SECONDS if unread or stored.reads.suspicion or reasons_of(stored) & BLOCKING else None
+        return RETRY_SECONDS if unread or stored.reads.suspicion else None
 
     def sources(self, tx: Transaction, pair: int) -> Sources:
         """Return the sources of a pair's document, unless the clinic has deleted the record."""

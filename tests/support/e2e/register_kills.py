@@ -79,8 +79,8 @@ async def run_scenario(folder: Path, *, patients: int, kills: int, share: float,
         results = await analyses(systems)
         logins = await trusted_logins(systems)
         known = sorted(set(results.values()) & logins.keys())
-        linked = set(known[:patients])
-        unlinked = known[patients]
+        linked = set(known[:-1][:patients])  # some seeds have fewer patients with a lab result
+        unlinked = known[len(linked)]
         results = {ref: patient for ref, patient in results.items() if patient in linked | {unlinked}}
         await link_all_citizens(systems, logins.keys() - linked)
         await systems.faults("gosuslugi", *faults(share, seed))

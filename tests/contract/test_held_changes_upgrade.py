@@ -38,3 +38,5 @@ def test_held_delivery_keeps_the_time_at_which_its_source_changed(
         command.upgrade(config, "head")
         rows = connection.execute(select(tables.delivery.c.side, tables.delivery.c.changed_at))
         assert dict(rows.all()) == {"gosuslugi": 30.0, "emias": 20.0}
+        rechecks = connection.execute(select(tables.metadata.tables["pair_recheck"]))
+        assert rechecks.all() == [(1, "", 0)], "planning gives the deliveries their digests"

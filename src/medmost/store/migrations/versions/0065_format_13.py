@@ -50,10 +50,11 @@ def upgrade() -> None:
         "CREATE INDEX delivery_let_through ON delivery (side, kind, rank, pair) WHERE let_through != ''"
     )
     op.execute("UPDATE account SET organization = '' WHERE role IN ('admin', 'doctor')")
-    # Planning ends the letters about canceled documents, and opens the calls about moved bookings.
+    # Planning ends letters about canceled documents, opens calls about moved bookings, and sets digests.
     op.execute(
         "INSERT INTO pair_recheck (pair, side, due_at) SELECT pair, '', 0 FROM ("
         "SELECT pair FROM pair_cause WHERE cause = 'not_withdrawn' UNION "
+        "SELECT pair FROM delivery WHERE EXISTS (SELECT 1 FROM brake WHERE released_at IS NULL) UNION "
         "SELECT pair FROM booking WHERE act = 'book' AND at > (SELECT MAX(at) FROM booking) - 366 * 86400"
         ") AS due WHERE pair IN (SELECT id FROM pair WHERE id = due.pair) ON CONFLICT (pair, side) DO NOTHING"
     )

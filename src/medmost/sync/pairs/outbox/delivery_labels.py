@@ -31,7 +31,7 @@ def label_deliveries(work: UnitOfWork, row: PairRow, plan: Plan) -> None:
     for side in BOTH:
         if (delivery := work.delivery(pair.id, side)) is None:
             continue
-        _label_digest(work, delivery, pair, plan.merged.writes.get(side))
+        _label_digest(work, delivery, row, plan.merged.writes.get(side))
         # The copy has become wrong in a new way, for example through a withdrawal of consent.
         if plan.retracts and delivery.rank > URGENT_RANK:
             end_backoff(work, delivery)
@@ -83,17 +83,18 @@ def _label_set_aside(work: UnitOfWork, delivery: Delivery, *, is_set_aside: bool
         work.save_delivery(delivery)
 
 
-def _label_digest(work: UnitOfWork, delivery: Delivery, pair: Pair, write: PlannedWrite | None) -> None:
+def _label_digest(work: UnitOfWork, delivery: Delivery, row: PairRow, write: PlannedWrite | None) -> None:
     """Record when the planned write last changed, so that a release can leave unseen values held."""
     fields = write.fields if write else {}
     # A document's next version is made from the whole record, also from the fields that its copy lacks.
-    if write and write.op == "put" and work.context.kind(pair.kind).ending is Ending.VERSION:
-        fields = (pair.emias.current or {}) | fields
+    if write and write.op == "put" and work.context.kind(delivery.kind).ending is Ending.VERSION:
+        fields = (row.pair.emias.current or {}) | fields
     values = write and (write.op, sorted(fields.items()))
     digest = work.context.cipher.tag("write", repr((delivery.pair, values)))
     if digest != delivery.digest:
+        if delivery.digest or work.has_new_version(row):  # a first digest describes the stored records
+            delivery.changed_at = work.now
         delivery.digest = digest
-        delivery.changed_at = work.now
         work.save_delivery(delivery)
 
 

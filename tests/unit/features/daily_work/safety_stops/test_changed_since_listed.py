@@ -9,6 +9,7 @@ from medmost.domain.record import Side
 from medmost.domain.safety_stops import ChangeType
 from medmost.store.controls import safety_stops, stages
 from medmost.store.transaction import Transaction
+from medmost.sync.rereads.due_pairs import recheck
 from support.console.actions import Click, find_form, open_page
 from support.console.server import ConsoleEnv, console_env, policy
 from support.memory.patients import ANNA, document, records, register_patients, result
@@ -127,6 +128,29 @@ async def test_record_that_is_saved_again_unchanged_is_released(
     await rename(env, "Ежова", *refs)
     assert (await env.operate("brakes.release", ids=[1], as_of=listed["as_of"]))[1] == {"released": [1]}
     assert published(env) == ["Ежова", "Ежова"]
+
+
+@pytest.mark.parametrize(
+    ("is_planned", "name", "sent"),
+    [(True, "Ежова", "Ежова"), (True, "Чижова", "Рыбова"), (False, "Чижова", "Рыбова")],
+    ids=["unchanged", "changed", "changed before its recheck"],
+)
+async def test_delivery_from_an_earlier_release_stays_held_only_if_it_changes(
+    env: ConsoleEnv, is_planned: bool, name: str, sent: str
+) -> None:
+    def upgrade(tx: Transaction) -> None:
+        """Leave the deliveries as migration 0065 does."""
+        tx.execute("UPDATE delivery SET digest = ''")
+        if is_planned:
+            recheck(tx, env.backend.context, [(1, ""), (2, "")])
+
+    refs = await stop(env, ChangeType.CHANGES)
+    await rename(env, "Ежова", *refs)
+    listed = (await env.operate("brakes.show", id=1))[1]
+    await env.backend.database.write(upgrade)
+    await rename(env, name, refs[0])
+    await env.operate("brakes.release", ids=[1], as_of=listed["as_of"])
+    assert published(env) == ["Ежова", sent]
 
 
 async def test_listed_create_that_has_changed_stays_held_and_is_counted(env: ConsoleEnv) -> None:

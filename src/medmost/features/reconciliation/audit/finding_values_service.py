@@ -12,6 +12,7 @@ from medmost.domain.record import BOTH, POLICY, Fields, Side
 from medmost.domain.states import View
 from medmost.features.common.service import coded_value_labels, field_title
 from medmost.features.reconciliation.audit.open_findings import body_of, finding_of, tag_of
+from medmost.features.reconciliation.audit.reads import read_once
 from medmost.features.reconciliation.audit.repair import SIDE_EFFECTS, values_tag
 from medmost.features.reconciliation.audit.schemas import AuditFinding
 from medmost.features.reconciliation.runs.schemas import FieldValues, ShowFindingValues, ShowRun
@@ -24,7 +25,6 @@ from medmost.sync.pairs.consents.authorization import Access, authorize
 from medmost.sync.pairs.context import Context, MappedObservation
 from medmost.sync.pairs.working_set import WorkingSet
 from medmost.systems.http.limits import request_purpose
-from medmost.systems.retries import with_retries
 from medmost.translation import gettext as _
 
 
@@ -72,7 +72,7 @@ async def _permitted_values(app: App, finding: AuditFinding) -> dict[Side, Field
         return {}
     for side, ref in refs.items():
         with request_purpose("interactive"):  # a user is waiting for the response
-            observation = await with_retries(partial(app.systems[side].read, finding.kind, ref))
+            observation = await read_once(app.systems[side], finding.kind, ref)
         if observation is not None and not observation.gone:
             records[side] = app.context.map_observation(observation)
     if (ids := await app.database.read(find_pairs)) is None:

@@ -14,6 +14,7 @@ from medmost.domain.errors import MedmostError
 from medmost.features.common.service import append_journal_entry
 from medmost.features.reconciliation.audit.finding_values_service import current_values
 from medmost.features.reconciliation.audit.open_findings import finding_of, recheck, tag_of
+from medmost.features.reconciliation.audit.reads import SHARED_READS
 from medmost.features.reconciliation.audit.repair import SIDE_EFFECTS, find_undelivered, repair
 from medmost.features.reconciliation.audit.report import describe_repair
 from medmost.features.reconciliation.audit.schemas import (
@@ -30,6 +31,7 @@ from medmost.operations.effects import Damage, Effect, Unconfirmed, as_channels_
 from medmost.store.records import audit_findings
 from medmost.store.records.audit_findings import StoredFinding
 from medmost.store.transaction import Transaction
+from medmost.systems.http.context_vars import set_temporarily
 from medmost.systems.http.limits import request_purpose
 from medmost.translation import Message, join
 from medmost.translation import gettext as _
@@ -68,10 +70,10 @@ async def list_findings(app: App, request: ListFindings) -> list[OpenFinding]:
 async def review_findings(app: App, request: ReviewFindings) -> dict[str, list[FieldValues]]:
     """Plan the repairs again, and bind them to the returned values. Errors from the systems propagate."""
     read = partial(audit_findings.by_ids, ids=request.ids)
-    with request_purpose("interactive"):  # a user is waiting for the response
+    with request_purpose("interactive"), set_temporarily(SHARED_READS, {}):  # a user is waiting
         await recheck(app, await app.database.read(read))
-    rows = [row for row in await app.database.read(read) if row.what not in SIDE_EFFECTS]
-    values = await asyncio.gather(*(current_values(app, finding_of(row)) for row in rows))
+        rows = [row for row in await app.database.read(read) if row.what not in SIDE_EFFECTS]
+        values = await asyncio.gather(*(current_values(app, finding_of(row)) for row in rows))
     return {row.id: fields for row, fields in zip(rows, values, strict=True)}
 
 
@@ -148,7 +150,8 @@ async def repair_findings(app: App, request: RepairFindings) -> RepairSummary:
         return rows
 
     with request_purpose("interactive"):  # a user is waiting for the response
-        await recheck(app, await app.database.read(partial(_selected, app=app, request=request)))
+        with set_temporarily(SHARED_READS, {}):
+            await recheck(app, await app.database.read(partial(_selected, app=app, request=request)))
         if not (rows := await app.database.write(claim)):
             return RepairSummary()
         findings = [finding_of(row) for row in rows]

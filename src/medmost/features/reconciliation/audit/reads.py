@@ -1,5 +1,6 @@
 """Read single records for an audit, so that one that fails does not end it."""
 
+from contextvars import ContextVar
 from functools import partial
 
 from medmost.domain.errors import MedmostError, Transient
@@ -12,13 +13,23 @@ from medmost.systems.contract import System
 from medmost.systems.isolation import may_concern_one_record
 from medmost.systems.retries import with_retries
 
+SHARED_READS: ContextVar[dict[tuple[Side, str, str], Observation | None]] = ContextVar("shared_reads")
+"""If set, the records that the current task has read. A user's request reads each of them only once."""
+
+
+async def read_once(system: System, kind: str, ref: str) -> Observation | None:
+    shared = SHARED_READS.get({})
+    if (location := (system.side, kind, ref)) not in shared:
+        shared[location] = await with_retries(partial(system.read, kind, ref))
+    return shared[location]
+
 
 async def read_record(
     context: Context, database: Database, system: System, kind: str, ref: str
 ) -> Observation | None:
     """Return a record, or a placeholder if the clinic fails to return it but returns others of its kind."""
     try:
-        return await with_retries(partial(system.read, kind, ref))
+        return await read_once(system, kind, ref)
     except MedmostError as error:
         if system.side is not Side.EMIAS or not may_concern_one_record(error):
             raise

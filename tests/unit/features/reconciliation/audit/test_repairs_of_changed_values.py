@@ -151,19 +151,26 @@ async def test_review_reads_its_findings_together_and_retries_a_failed_read(
     env: ConsoleEnv, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("medmost.systems.retries.RECORD_DELAYS", (0.0, 0.0))
-    recheck, read = findings_service.recheck, env.backend.gosuslugi.read
+    read = env.backend.gosuslugi.read
     both_are_read = asyncio.Barrier(2)
 
     async def slow_read(kind: str, ref: str) -> Any:
         await asyncio.wait_for(both_are_read.wait(), 20)
         return await read(kind, ref)
 
-    async def recheck_and_fail(*arguments: Any) -> None:
-        await recheck(*arguments)
-        env.backend.emias.start_outage(calls=1)
-        monkeypatch.setattr(env.backend.gosuslugi, "read", slow_read)
-
-    monkeypatch.setattr(findings_service, "recheck", recheck_and_fail)
+    env.backend.emias.start_outage(calls=1)
+    monkeypatch.setattr(env.backend.gosuslugi, "read", slow_read)
     async with env.browser("senior") as client:
         page = await open_page(client, await review_page(client, await task_page(env)))
     assert re.sub(r"[\s-]", "", page.text_content()).count("1111111") == 2
+
+
+async def test_review_reads_each_record_once_and_its_repair_twice(env: ConsoleEnv) -> None:
+    portal = env.backend.gosuslugi
+    async with env.browser("senior") as client:
+        with patch.object(portal, "read", wraps=portal.read) as read:
+            form = await repair_form(env, client)
+            assert read.call_count == 2
+            await form.submit(client)
+            assert read.call_count == 6
+    assert phones(env) == ["1111111"] * 2

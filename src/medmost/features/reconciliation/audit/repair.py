@@ -5,7 +5,7 @@ changes. A plan does the same work in a transaction that is rolled back, so it p
 """
 
 import asyncio
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from functools import partial
 from typing import NamedTuple
 
@@ -15,11 +15,11 @@ from medmost.domain.kinds import Ending
 from medmost.domain.placeholders import is_unreadable
 from medmost.domain.reads.read_purposes import REPAIR, ReadPurpose
 from medmost.domain.reasons import Reason
-from medmost.domain.record import BOTH, Observation, Side
+from medmost.domain.record import BOTH, Side
 from medmost.domain.rollout.stages import Stage
 from medmost.domain.safety_stops import Limit
 from medmost.domain.states import PairState
-from medmost.features.reconciliation.audit.confirmation import RECENT_CHANGE_SECONDS
+from medmost.features.reconciliation.audit.confirmation import MAX_CONCURRENT_READS, RECENT_CHANGE_SECONDS
 from medmost.features.reconciliation.audit.documents import PLANS, resubmit_document
 from medmost.features.reconciliation.audit.known_state import (
     DOCUMENT,
@@ -29,7 +29,7 @@ from medmost.features.reconciliation.audit.known_state import (
     explain_difference,
     find_known_pairs,
 )
-from medmost.features.reconciliation.audit.reads import read_record
+from medmost.features.reconciliation.audit.reads import read_current, read_record
 from medmost.features.reconciliation.audit.reservations import free_leaked_slot
 from medmost.features.reconciliation.audit.schemas import (
     LETTER,
@@ -55,7 +55,6 @@ from medmost.sync.rereads.witnesses import require_witness
 from medmost.systems.contract import System
 
 PAGE = 100
-MAX_CONCURRENT_READS = 16
 MANUAL_ACTIONS = {MISSING_AT[side]: f"enter_{side}" for side in BOTH}
 MAX_PLANNED_FINDINGS = 500
 """The maximum number of findings that get a repair plan, because each plan reads the records again."""
@@ -102,6 +101,14 @@ def values_tag(context: Context, finding: AuditFinding, records: Iterable[Mapped
     return context.cipher.tag("finding", repr((finding.id, sorted(values.items()))))
 
 
+def _batches(context: Context, findings: Sequence[AuditFinding]) -> Iterator[tuple[str, list[AuditFinding]]]:
+    """Yield the findings that a delivery repairs, in batches of one kind, parents first."""
+    for kind in context.mappings:
+        kind_findings = [item for item in findings if item.kind == kind and item.what not in SIDE_EFFECTS]
+        for start in range(0, len(kind_findings), PAGE):
+            yield kind, kind_findings[start : start + PAGE]
+
+
 async def repair(
     context: Context,
     database: Database,
@@ -126,39 +133,32 @@ async def repair(
                 repaired = await resubmit_document(systems, finding)
             totals.queued += repaired
             totals.left += [] if repaired else [finding]
-    for kind in context.mappings:  # parents first
-        kind_findings = [
-            finding for finding in findings if finding.kind == kind and finding.what not in SIDE_EFFECTS
-        ]
-        for start in range(0, len(kind_findings), PAGE):
-            batch = kind_findings[start : start + PAGE]
-            while batch:
-                records, lost = await _fetch_records(context, database, systems, batch)
-                changed = [
-                    item for item in batch if tags and tags[item.id] != values_tag(context, item, records)
-                ]
-                if not changed:
-                    break
-                totals.left += changed
-                batch = [item for item in batch if item not in changed]
-            else:
-                continue
-            limit = await _witness_deletions(context, database, systems, records)
-            work = partial(
-                _repair_batch,
-                context=context,
-                batch=batch,
-                records=records,
-                lost=lost,
-                correlation=correlation,
-                purpose=REPAIR._replace(is_reread=True, unwitnessed_limit=limit),
-            )
-            result = await database.write(work)
-            totals.read += len(records)
-            totals.learned += result.learned
-            for finding in batch:
-                sends = kind not in double_entry_kinds or result.passes_trial(finding)
-                _count_outcome(context, finding, result, totals, sends=sends)
+    for kind, batch in _batches(context, findings):
+        while batch:
+            records, lost = await _fetch_records(context, database, systems, batch)
+            changed = [item for item in batch if tags and tags[item.id] != values_tag(context, item, records)]
+            if not changed:
+                break
+            totals.left += changed
+            batch[:] = [item for item in batch if item not in changed]
+        else:
+            continue
+        limit = await _witness_deletions(context, database, systems, records)
+        work = partial(
+            _repair_batch,
+            context=context,
+            batch=batch,
+            records=records,
+            lost=lost,
+            correlation=correlation,
+            purpose=REPAIR._replace(is_reread=True, unwitnessed_limit=limit),
+        )
+        result = await database.write(work)
+        totals.read += len(records)
+        totals.learned += result.learned
+        for finding in batch:
+            sends = kind not in double_entry_kinds or result.passes_trial(finding)
+            _count_outcome(context, finding, result, totals, sends=sends)
     return totals
 
 
@@ -167,25 +167,22 @@ async def find_undelivered(
 ) -> None:
     """Add the queued findings that the engine has not delivered to `totals`. Call this once it is idle."""
     left = {finding.identity for finding in (*totals.left, *totals.held)}
-    handled = [item for item in findings if item.what not in SIDE_EFFECTS and item.identity not in left]
+    handled = [item for item in findings if item.identity not in left]
     double_entry_kinds = await database.read(_double_entry_kinds)
-    for kind in context.mappings:
-        kind_findings = [finding for finding in handled if finding.kind == kind]
-        for start in range(0, len(kind_findings), PAGE):
-            batch = kind_findings[start : start + PAGE]
-            known = await database.read(partial(find_known_pairs, kind=kind, locations=locations_of(batch)))
-            undelivered = []
-            for finding in batch:
-                if reason := _reason_not_written(context, finding, known):
-                    totals.queued -= 1
-                    totals.hold(finding, reason)
-                elif any(owner.delivering for owner in _writing_owners(finding, known)):
-                    undelivered.append(finding)
-            if kind in double_entry_kinds:  # staff must correct the copies that this stage does not retract
-                totals.left += undelivered
-                totals.queued -= len(undelivered)
-            else:
-                totals.pending += undelivered
+    for kind, batch in _batches(context, handled):
+        known = await database.read(partial(find_known_pairs, kind=kind, locations=locations_of(batch)))
+        undelivered = []
+        for finding in batch:
+            if reason := _reason_not_written(context, finding, known):
+                totals.queued -= 1
+                totals.hold(finding, reason)
+            elif any(owner.delivering for owner in _writing_owners(finding, known)):
+                undelivered.append(finding)
+        if kind in double_entry_kinds:  # staff must correct the copies that this stage does not retract
+            totals.left += undelivered
+            totals.queued -= len(undelivered)
+        else:
+            totals.pending += undelivered
 
 
 def _writing_owners(finding: AuditFinding, known: Mapping[RecordLocation, KnownPair]) -> list[KnownPair]:
@@ -254,35 +251,28 @@ async def plan(
     double_entry_kinds = await database.read(_double_entry_kinds)
     missed: set[str] = set()
     tags: dict[str, str] = {}
-    for kind in context.mappings:
-        kind_findings = [
-            finding
-            for finding in findings[:MAX_PLANNED_FINDINGS]
-            if finding.kind == kind and finding.what not in SIDE_EFFECTS
-        ]
-        for start in range(0, len(kind_findings), PAGE):
-            batch = kind_findings[start : start + PAGE]
-            records, lost = await _fetch_records(context, database, systems, batch)
-            known = await database.read(partial(find_known_pairs, kind=kind, locations=locations_of(batch)))
-            missed |= {item.id for item in batch if _was_missed(context, item, known, records, lost)}
-            tags |= {item.id: values_tag(context, item, records) for item in batch}
-            await _witness_deletions(context, database, systems, records)
-            try:
-                await database.write(
-                    partial(_repair_and_roll_back, context=context, batch=batch, records=records, lost=lost)
-                )
-            except _RollbackPlan as rollback:
-                for finding in batch:
-                    finding.plan = _describe_plan(context, finding, rollback.result)
-                    if finding.plan.startswith("person lost_"):
-                        finding.key = _masked_patient(context, finding, records)
-                    if (
-                        kind in double_entry_kinds
-                        and finding.what != "orphan"
-                        and not rollback.result.passes_trial(finding)
-                        and not finding.plan.startswith("person ")
-                    ):
-                        finding.plan = f"person {MANUAL_ACTIONS.get(finding.what, 'correct')}"
+    for kind, batch in _batches(context, findings[:MAX_PLANNED_FINDINGS]):
+        records, lost = await _fetch_records(context, database, systems, batch)
+        known = await database.read(partial(find_known_pairs, kind=kind, locations=locations_of(batch)))
+        missed |= {item.id for item in batch if _was_missed(context, item, known, records, lost)}
+        tags |= {item.id: values_tag(context, item, records) for item in batch}
+        await _witness_deletions(context, database, systems, records)
+        try:
+            await database.write(
+                partial(_repair_and_roll_back, context=context, batch=batch, records=records, lost=lost)
+            )
+        except _RollbackPlan as rollback:
+            for finding in batch:
+                finding.plan = _describe_plan(context, finding, rollback.result)
+                if finding.plan.startswith("person lost_"):
+                    finding.key = _masked_patient(context, finding, records)
+                if (
+                    kind in double_entry_kinds
+                    and finding.what != "orphan"
+                    and not rollback.result.passes_trial(finding)
+                    and not finding.plan.startswith("person ")
+                ):
+                    finding.plan = f"person {MANUAL_ACTIONS.get(finding.what, 'correct')}"
     return Planned(missed, tags)
 
 
@@ -471,20 +461,13 @@ async def _fetch_records(
         locations += await database.read(partial(_clinic_locations, owners=list(filter(None, missing))))
     locations = list(dict.fromkeys(locations))
 
-    async def fetch(side: Side, ref: str) -> Observation | None:
+    async def fetch(side: Side, ref: str) -> MappedObservation | None:
         async with semaphore:
-            return await read_record(context, database, systems[side], kind, ref)
+            return await read_current(context, database, systems[side], kind, ref)
 
-    started_at = context.clock.now()
-    observations = await asyncio.gather(*(fetch(side, ref) for side, ref in locations))
-    records = [
-        context.map_observation(observation) for observation in observations if observation is not None
-    ]
-    for record in records:
-        record.read_at = started_at
-    return records, [
-        location for location, observation in zip(locations, observations, strict=True) if observation is None
-    ]
+    records = await asyncio.gather(*(fetch(side, ref) for side, ref in locations))
+    lost = [location for location, record in zip(locations, records, strict=True) if record is None]
+    return [record for record in records if record is not None], lost
 
 
 def _clinic_locations(tx: Transaction, owners: Sequence[KnownPair]) -> list[RecordLocation]:

@@ -12,7 +12,7 @@ import structlog
 
 from medmost.domain.appointments.bookable import Obstacle, Terms, day_at, find_obstacle, local_time
 from medmost.domain.appointments.slot_log import MAX_VISIT
-from medmost.domain.errors import MedmostError
+from medmost.domain.errors import MedmostError, Unusable
 from medmost.domain.record import Doc
 from medmost.systems.error_mapping import may_be_rejection
 from medmost.systems.fhir.bundles import member
@@ -310,10 +310,11 @@ class RemovedSlots:
                     break
                 link = page.next
         except MedmostError as error:
-            if not may_be_rejection(error):
+            # Without the search by patient, nobody else loses a time, so none of its failures stops a booking.
+            if isinstance(error, Unusable) or not (name == "patient" or may_be_rejection(error)):
                 raise
             log.warning(
-                "the FHIR server rejected a search for visits with removed Slots, booking without it",
+                "a FHIR search for other visits failed, booking without it",
                 search=f"{type_}?{name}",
                 code=error.code,
             )

@@ -85,9 +85,7 @@ class BookingReply(msgspec.Struct, frozen=True):
 
     code: ReplyCode
     booking: str = ""
-    other_visits: tuple[
-        tuple[str, object], ...
-    ] = ()  # the clinic's IDs of the stored visits that may have caused a clash
+    other_visits: tuple[str, ...] = ()  # the clinic's IDs of the stored visits that may have caused a clash
 
 
 class _Call(msgspec.Struct, frozen=True, kw_only=True):
@@ -149,15 +147,15 @@ class BookingHandler:
         """Book a slot for a policy holder (`policy` is the pair ID). The operation is idempotent."""
         clinic = str(schedule["organization_oid"])
         name = str(schedule["schedule_id"])
-        changed = dict[str, Fields | None]()
+        reread = dict[str, Fields | None]()
 
         def start(tx: Transaction, turn: Turn) -> _Call | BookingReply:
-            return self._start_booking(tx, hub, policy, name, at, may_send=turn.is_granted, changed=changed)
+            return self._start_booking(tx, hub, policy, name, at, may_send=turn.is_granted, reread=reread)
 
         reply = await self._handle(hub, clinic, start)
         if reply.other_visits:  # the patient may have canceled or moved it by phone since the last poll
-            changed |= await self._own_visits.changed(reply.other_visits, hub.until)
-            reply = await self._handle(hub, clinic, start) if changed else reply
+            reread |= await self._own_visits.reread(reply.other_visits, hub.until)
+            reply = await self._handle(hub, clinic, start) if reread else reply
         is_outage = reply.code == "busy" and not self._connections.is_responding(clinic)
         return BookingReply("later") if is_outage else reply
 
@@ -223,7 +221,7 @@ class BookingHandler:
         at: int,
         *,
         may_send: bool = True,
-        changed: Mapping[str, Fields | None] = MappingProxyType({}),
+        reread: Mapping[str, Fields | None] = MappingProxyType({}),
     ) -> _Call | BookingReply:
         """Start a booking. Unless `may_send` is set, only find an existing one or a reason to reject it."""
         policy_row = self._context.load_pairs(tx, [policy]).get(policy)
@@ -242,7 +240,7 @@ class BookingHandler:
             return BookingReply(rejection)
         if slot is None:
             return BookingReply("slot_taken")
-        stored = self._own_visits.stored(tx, policy_row, fields, changed)
+        stored = self._own_visits.stored(tx, policy_row, fields, reread)
         if stored.clash is not None:
             return BookingReply(stored.clash.value, other_visits=stored.settled)
         if not may_send:

@@ -34,13 +34,13 @@ class StoredVisits(NamedTuple):
     Attributes:
         judged: The clinic's and the origin IDs of the visits that a search need not return.
         cards: The clinic's IDs of the patient's cards.
-        settled: The clinic's IDs and the starts of the visits that count and have no pending write.
+        settled: The clinic's IDs of the visits that count and have no pending write.
     """
 
     clash: Clash | None
     judged: frozenset[str]
     cards: list[str]
-    settled: tuple[tuple[str, object], ...]
+    settled: tuple[str, ...]
 
 
 class OwnVisits:
@@ -52,7 +52,7 @@ class OwnVisits:
         self._directory = directory
 
     def stored(
-        self, tx: Transaction, policy: PairRow, booking: Fields, changed: Mapping[str, Fields | None]
+        self, tx: Transaction, policy: PairRow, booking: Fields, reread: Mapping[str, Fields | None]
     ) -> StoredVisits:
         """Compare a booking with the stored visits. The patient's other bookings wait for the transaction."""
         work = WorkingSet(tx, self._context)
@@ -66,34 +66,31 @@ class OwnVisits:
             clinic, copy = row.pair.emias, row.pair.gosuslugi
             # A booking in progress has no record at the clinic yet.
             fields = copy.current if clinic.presence == Presence.NEVER else clinic.current
-            fields = changed.get(clinic.ref or "", fields)
+            fields = reread.get(clinic.ref or "", fields)
             is_being_undone = (copy.current or {}).get("status") == "rejected" and bool(row.behind)
-            if is_being_undone or (clinic.ref in changed and fields is None):
+            if is_being_undone or (clinic.ref in reread and fields is None):
                 judged |= {clinic.ref, self._context.cipher.origin_id(row.pair.id, clinic.incarnation)}
             elif fields and self._is_due(fields) and visibility_of(work, row, requested=True).may_disclose:
                 judged.add(clinic.ref)
                 visits.append(fields)
-                settled += [(clinic.ref, fields.get("starts_at"))] if clinic.ref and not row.behind else []
+                settled += [clinic.ref] if clinic.ref and not row.behind else []
         policies = pairs.ids_of_patients(tx, numbers, (POLICY,)) if self._finder else []
         cards = pair_queries.emias_refs(tx, policies)
         clash = self._clash(tx, booking, visits)
         return StoredVisits(clash, frozenset(filter(None, judged)), list(cards), tuple(settled))
 
-    async def changed(self, visits: Iterable[tuple[str, object]], until: float) -> dict[str, Fields | None]:
-        """Read stored visits again. Return the moved ones, and None for those that no longer count.
+    async def reread(self, refs: Iterable[str], until: float) -> dict[str, Fields | None]:
+        """Read stored visits again. Return their fields, or None for those that no longer count.
 
         Most of the time before `until` is left for the booking.
         """
-        changed = {}
+        reread = {}
         with suppress(MedmostError, TimeoutError):  # the stored state then decides
             async with asyncio.timeout((until - time.monotonic()) / 4):
-                for ref, start in visits:
-                    if (record := await self._system.read(VISIT, ref)) is None:
-                        continue
-                    fields = self._counted(record.doc)
-                    if fields is None or fields.get("starts_at") != start:
-                        changed[ref] = fields
-        return changed
+                for ref in refs:
+                    if (record := await self._system.read(VISIT, ref)) is not None:
+                        reread[ref] = self._counted(record.doc)
+        return reread
 
     async def check_clinic(self, booking: Fields, stored: StoredVisits) -> None:
         """Compare a booking with the visits that only the clinic has, and store none of them.

@@ -8,6 +8,7 @@ import pytest
 from medmost.features.federal.booking.codes import load_codes
 from medmost.features.federal.booking.own_visits import OwnVisits
 from medmost.sync.outbound.attempt import Attempt
+from medmost.systems.http.transport import NoResponse
 from support.fakes.fer_hub import (
     ANNA,
     BORIS,
@@ -143,7 +144,7 @@ async def test_moved_visit_counts_and_its_own_time_confirms_it(tmp_path):
     ],
 )
 async def test_stored_visit_that_staff_entered(tmp_path, monkeypatch, hours, fields, expected):
-    monkeypatch.setattr(OwnVisits, "changed", AsyncMock(return_value={}))  # as if the clinic did not respond
+    monkeypatch.setattr(OwnVisits, "reread", AsyncMock(return_value={}))  # as if the clinic did not respond
     async with booking_env(tmp_path, one_per_position=True) as (env, hub):
         await env.link(ANNA)
         times = {"starts_at": at(None, hours), "ends_at": at(None, hours + 1), "status": "booked"}
@@ -191,6 +192,38 @@ async def test_visit_that_only_a_fhir_server_has(tmp_path, visit, expected):
             )
             == []
         )
+
+
+async def test_visit_that_was_passed_to_another_doctor_counts_for_the_new_position(tmp_path):
+    clinic = fhir_clinic(slot_of(1, "10:00"))
+    async with fhir_booking_env(tmp_path, clinic) as (_, hub):
+        first, second = await hub.free_times(FHIR_CLINIC, DOCTORS[1])
+        await hub.book(first, FHIR_CLINIC)
+        (visit,) = clinic.server.records["Appointment"].values()
+        clinic.put(desk_visit(3, "09:00", id=visit["id"]))
+        assert (await hub.book(second, FHIR_CLINIC)).code == "SUCCESS"
+
+
+@pytest.mark.parametrize("status", [200, 400, 401, 403, 500, 503, 504, None])
+async def test_booking_succeeds_if_the_search_for_the_patients_visits_always_fails(tmp_path, status):
+    clinic = fhir_clinic(slot_of(1, "10:00"))
+    timeouts = []
+
+    def fail(request):
+        if "/Appointment?patient=" not in request.url:
+            return None
+        timeouts.append(request.timeout)
+        if status is None:
+            raise NoResponse("timeout", arrived=True)
+        return clinic.server.reject(status, "no")
+
+    async with fhir_booking_env(tmp_path, clinic) as (_, hub):
+        clinic.server.before = fail
+        for slot in await hub.free_times(FHIR_CLINIC, DOCTORS[1]):
+            response = await hub.book(slot, FHIR_CLINIC)
+            assert response.code == "SUCCESS"
+            await hub.cancel(response.booking)
+        assert max(timeouts) <= 5  # a quarter of the hub's time
 
 
 async def test_clash_is_not_reported_as_the_clinics_rejection(tmp_path, monkeypatch):

@@ -310,7 +310,7 @@ class RemovedSlots:
                     break
                 link = page.next
         except MedmostError as error:
-            # Without the search by patient, nobody else loses a time, so none of its failures stops a booking.
+            # Any failure of the search by patient is ignored, because it protects no other patient's time.
             if isinstance(error, Unusable) or not (name == "patient" or may_be_rejection(error)):
                 raise
             log.warning(

@@ -1,6 +1,7 @@
 """Build the states, and measure the cases on one of them."""
 
 import asyncio
+import math
 import shutil
 import time
 from collections.abc import Sequence
@@ -22,6 +23,7 @@ from benchmarks.scale.server import Databases
 from benchmarks.scale.verdict import Measurement, Results, most_buffers
 from medmost import failures
 from medmost.features.administration.keys import rotation
+from medmost.features.daily_work.tasks import snapshot
 from medmost.store import rollback
 from medmost.store.backends.postgresql_replication import identity
 
@@ -83,6 +85,8 @@ class States:
             stack.enter_context(meter.attached())
             stack.enter_context(bodies.replaying(self._plaintexts, lambda: meter.count("bodies")))
             stack.enter_context(patch.object(rotation, "PAUSE_FACTOR", 0.0))
+            # The same cases must group the tasks in both states, however slow the machine is.
+            stack.enter_context(patch.multiple(snapshot, ITEMS_PER_SECOND=0.001, MAX_AGE_SECONDS=math.inf))
             city = await stack.enter_async_context(opened(self._work, self._url))
             browsers = await stack.enter_async_context(pages.signed_in(city))
             cases = [

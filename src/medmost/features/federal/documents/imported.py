@@ -79,7 +79,7 @@ def import_signed_file(
 
     Raises:
         WrongPatient: The file identifies a different patient.
-        Refused MM-DOC-FILE: The file's edition is unknown, or nothing in it identifies the patient.
+        Refused MM-DOC-FILE: The file has an unknown edition, identifies no patient or stays outdated.
     """
     header = checked.header
     edition = next(
@@ -97,6 +97,9 @@ def import_signed_file(
         tx, drafts, edition.number, header
     )
     if _is_outdated(context, row, existing, checked, record):
+        # A later edit can make a current file look outdated, so nobody may be about to sign another.
+        if context.clock.now() - row.observed_at.get("emias", 0.0) > documents.OVERDUE_AFTER_SECONDS:
+            raise _invalid_file(_("it was signed before a correction and must be signed again"))
         return None
     if existing:
         return error or _with_current_signatures(tx, context, existing, checked)

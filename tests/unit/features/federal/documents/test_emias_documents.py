@@ -12,9 +12,13 @@ from asn1crypto import cms
 from lxml import etree
 
 from contract.system_harness import MemoryVault
+from medmost.dispatch import run
 from medmost.domain.record import Side
+from medmost.features.daily_work.tasks import grouping
 from medmost.features.federal.documents.channel import RemdChannel
 from medmost.features.federal.documents.drafts import DraftBuilder
+from medmost.features.records.pairs.schemas import ReleasePair
+from medmost.store.channels.documents import OVERDUE_AFTER_SECONDS
 from medmost.store.records import pairs
 from medmost.store.transaction import Transaction
 from medmost.systems.clock import MachineClock
@@ -22,6 +26,7 @@ from medmost.systems.connect import connect_emias
 from medmost.systems.contract import SignedFile
 from medmost.systems.http.transport import HttpRequest, HttpResponse
 from medmost.systems.settings import EmiasSettings
+from support.console.server import app_of
 from support.documents.clinic import clinic, deliver, record, restart, signature
 from support.documents.samples import CREATED, EDITIONS
 from support.fakes.fer_hub import BORIS
@@ -165,6 +170,39 @@ async def test_file_that_was_signed_before_a_correction_waits_for_another(
             await deliver(env)
             await register.work()
             assert list(register.registered.values()) == [emias.files[ref].file]
+
+
+async def test_file_that_stays_outdated_gets_a_task(tmp_path: Path) -> None:
+    register = Register()
+    emias = SignedFileSource()
+    clock = ManualClock()
+    signed_at = CREATED.astimezone(UTC)
+    async with clinic(tmp_path, clock=clock, remd=register.at(tmp_path), emias=emias) as env:
+
+        async def causes_after(seconds: float) -> list[str]:
+            clock.at += seconds
+            await env.synchronize()
+            tasks = await env.database.read(lambda tx: grouping.current(tx, None, clock.now()))
+            return [group.problem.cause for task in tasks for group in task.groups]
+
+        register.connect(env)
+        ref = env.emias.put("result", record("result", conclusion=None))
+        await deliver(env)
+        # One poll finds both the signed conclusion and a later link.
+        env.emias.put("result", record("result") | NEW_LINK, ref, signed_at + timedelta(minutes=1))
+        await deliver(env)
+        signed = await signed_document(env, tmp_path, ref, 1)
+        emias.files[ref] = dated(signed, signed_at)
+        assert await causes_after(OVERDUE_AFTER_SECONDS - 600) == []
+        assert await causes_after(1200) == ["refused"]
+        assert register.received == []
+
+        emias.files[ref] = dated(signed, signed_at + timedelta(days=4))
+        (pair,) = await env.database.read(lambda tx: pairs.ids_in_states(tx, ["result"], ["refused"], 10))
+        await run(app_of(env, tmp_path), ReleasePair(pair=pair))
+        assert await causes_after(1) == []
+        await register.work()
+        assert list(register.registered.values()) == [signed.file]
 
 
 @pytest.mark.parametrize("version", [1, 2])

@@ -1,7 +1,11 @@
 """Built-in fields that were added after the first release, and that an overlay may predate.
 
-Such a field gives way to the overlay: it does not use a path that another field has, and an overlay's own
-field with the same name replaces it. The functions work on files that have not been validated yet.
+A customer's overlay must keep working when a release adds a built-in field, so that field gives way:
+
+- If the overlay defines a field with the same name, it replaces the built-in one (`replaced_fields`).
+- If the overlay uses the same path for something else, the built-in field loses it (`without_clashes`).
+
+The functions work on files that have not been validated yet, so any value can have the wrong type.
 """
 
 from collections.abc import Iterator
@@ -44,12 +48,14 @@ def replaced_fields(base: dict[str, Any], over: dict[str, Any]) -> set[str]:
 def _is_definition(field: dict[str, Any], built_in: dict[str, Any]) -> bool:
     """Return whether an overlay's entry is a complete field, as opposed to a change of the built-in one."""
     places = {side: field[side] for side in BOTH if isinstance(field.get(side), dict)}
+    # A field of its own needs a title, and a path and a format in each system that it names.
     if "title" not in field or not places or any("at" not in place for place in places.values()):
         return False
-    if any(keyword in field for keyword in _OWN_FORMAT):
+    if any(keyword in field for keyword in _OWN_FORMAT):  # these take the place of `as`
         return True
     if any("as" not in place for place in places.values()):
         return False
+    # An entry for one system with the built-in format only moves the built-in field there.
     inherited = {side: place for side in BOTH if isinstance(place := built_in.get(side), dict)}
     has_other_format = any(place["as"] != inherited.get(side, {}).get("as") for side, place in places.items())
     return len(places) == len(BOTH) or has_other_format
@@ -73,16 +79,18 @@ def without_clashes(merged: dict[str, Any], replaced: set[str]) -> dict[str, Any
         if not isinstance(field, dict) or str(field.get("name")) not in later:
             fields.append(field)
             continue
-        is_sent = all(side in field for side in BOTH)  # other fields can share the path of a constant
-        lost = {
-            side
-            for side in BOTH
-            for keys in _paths(field.get(side))
-            if any(overlaps(keys, other) for other in (*taken[side], *constant_paths[side] * is_sent))
-        }
-        if not lost or any(side in field and side not in lost for side in BOTH):
-            fields.append({keyword: value for keyword, value in field.items() if keyword not in lost})
+        # A field that only one system has is never written, so it can share the path of a constant.
+        is_written = all(side in field for side in BOTH)
+        used = {side: taken[side] + constant_paths[side] if is_written else taken[side] for side in BOTH}
+        lost_sides = {side for side in BOTH if _clashes(field.get(side), used[side])}
+        has_other_side = any(side in field and side not in lost_sides for side in BOTH)
+        if not lost_sides or has_other_side:
+            fields.append({keyword: value for keyword, value in field.items() if keyword not in lost_sides})
     return merged | {"fields": fields}
+
+
+def _clashes(place: Any, used: list[Keys]) -> bool:
+    return any(overlaps(keys, other) for keys in _paths(place) for other in used)
 
 
 def _objects(value: Any) -> list[dict[str, Any]]:

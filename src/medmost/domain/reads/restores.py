@@ -4,7 +4,7 @@ A restored system reuses version numbers, and it reuses record IDs if they are s
 time distinguishes such a version from the one that medmost has stored.
 """
 
-from medmost.domain.kinds import Kind, Owner, Style
+from medmost.domain.kinds import Field, Kind, Owner, Style
 from medmost.domain.pair import Pair
 from medmost.domain.pairing import record_late_values, set_baseline
 from medmost.domain.record import Fields, Observation, Reading, Side, SideState
@@ -60,7 +60,7 @@ def rewind_side(
     merged without a baseline, and an operator decides if the merge would overwrite the restored side's value.
     """
     state = pair.side(side)
-    other = pair.side(side.other)
+    # The restore has lost an unconfirmed update, or it may still appear.
     if state.sent is not None and state.sent.op != "create":
         record_late_values(state, state.sent.fields)
         state.sent = None
@@ -69,22 +69,31 @@ def rewind_side(
     if state.current is None or fields is None:
         return
     for field in kind.fields:
-        name = field.name
-        value = fields.get(field.name)
-        if field.only is not None or value == state.current.get(name):
-            continue
-        state.late_values.pop(name, None)
-        is_restored_again = name not in (other.baseline or {}) and name in (state.baseline or {})
-        (other.baseline or {}).pop(name, None)
-        if field.style is Style.GROW and side is Side.EMIAS:
-            if not is_restored_again:  # the merge tells lost rows from deleted ones by this baseline
-                set_baseline(state, name, state.current.get(name))
-            continue
-        if not edited:
-            set_baseline(state, name, value)
-            continue
-        (state.baseline or {}).pop(name, None)
-        mergeable = field.style is Style.REPLACE and kind.source is None and field.source is None
-        loses = field.owner is not Owner.LATEST and field.owner.value == side.other.value
-        if mergeable and loses and value is not None and name not in pair.review_fields:
-            pair.review_fields.append(name)
+        if field.only is None and fields.get(field.name) != state.current.get(field.name):
+            _rewind_field(pair, kind, side, field, fields.get(field.name), edited=edited)
+
+
+def _rewind_field(pair: Pair, kind: Kind, side: Side, field: Field, value: object, *, edited: bool) -> None:
+    """Set the baselines of a field that has another `value` in the restored record than in the stored one."""
+    name = field.name
+    state = pair.side(side)
+    other = pair.side(side.other)
+    state.late_values.pop(name, None)
+    is_restored_again = name not in (other.baseline or {}) and name in (state.baseline or {})
+    # Without its baseline, the other side's value counts as a change, and is sent again.
+    (other.baseline or {}).pop(name, None)
+    # The clinic's history of a request is shorter. This baseline tells lost rows from deleted ones.
+    if field.style is Style.GROW and side is Side.EMIAS:
+        if not is_restored_again:
+            set_baseline(state, name, (state.current or {}).get(name))
+        return
+    # The record has its old value again, which must not count as an edit.
+    if not edited:
+        set_baseline(state, name, value)
+        return
+    # Staff have saved the record since the restore, so the value may be their edit.
+    (state.baseline or {}).pop(name, None)
+    is_two_way = field.style is Style.REPLACE and kind.source is None and field.source is None
+    would_be_overwritten = field.owner is not Owner.LATEST and field.owner.value == side.other.value
+    if is_two_way and would_be_overwritten and value is not None and name not in pair.review_fields:
+        pair.review_fields.append(name)

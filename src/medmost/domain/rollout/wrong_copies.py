@@ -1,5 +1,8 @@
 """Plans the only writes of a trial (rule: trials-withdraw). The functions are pure.
 
+A trial writes nothing new. But a data type can return to its trial after medmost has published records, and
+those copies must not stay on display once they are wrong.
+
 Patients outside a rollout percentage follow the rule of their kind's trial.
 """
 
@@ -31,22 +34,32 @@ def plan_withdrawal(
     is_paired = copy.presence == Presence.HERE and source.presence != Presence.NEVER
     if not is_paired or not any(state.sent_at or is_created_by_medmost(state) for state in (copy, source)):
         return None  # a booking, or an entry that medmost has only matched
+    # The clinic has restricted the record, or has moved it to another patient.
     is_wrong_copy = bool(visible.reasons & WRONG_COPY) or source.is_on_unknown_card
     if is_wrong_copy and planned.op == "delete":
         return planned
     is_deleted = source.presence == Presence.GONE or source.reread == "other"
+    # Staff enter each change in both systems, but they cannot remove a copy that medmost has made.
     if trial_of(kind.name) is Stage.DOUBLE_ENTRY or kind.is_appointment:
-        return planned if is_deleted and is_created_by_medmost(copy) and not _is_moved(kind, copy) else None
+        is_leftover = is_deleted and is_created_by_medmost(copy) and not _is_moved(kind, copy)
+        return planned if is_leftover else None
+    # The clinic has deleted a result or a vaccination.
     if is_deleted:
         return planned
+    # The clinic has canceled it.
     if Reason.CANCELLED in visible.reasons:
-        display = Display.CANCELLED
-    elif Side.GOSUSLUGI not in kind.sole_writer_sides and _is_corrected(pair, kind, visible):
-        display = Display.CORRECTING
-    else:
-        return None  # a registered document gets its next version when writes resume
-    is_done = (shows_cancellation if display is Display.CANCELLED else is_cancelled)(kind, copy)
-    return None if is_done else plan_for_display(pair, kind, display).get(Side.GOSUSLUGI)
+        return None if shows_cancellation(kind, copy) else _withdraw(pair, kind, Display.CANCELLED)
+    # A registered document gets its next version when writes resume.
+    if Side.GOSUSLUGI in kind.sole_writer_sides:
+        return None
+    # The clinic has corrected it, and a trial cannot send the new values.
+    if _is_corrected(pair, kind, visible) and not is_cancelled(kind, copy):
+        return _withdraw(pair, kind, Display.CORRECTING)
+    return None
+
+
+def _withdraw(pair: Pair, kind: Kind, display: Display) -> PlannedWrite | None:
+    return plan_for_display(pair, kind, display).get(Side.GOSUSLUGI)
 
 
 def _is_moved(kind: Kind, copy: SideState) -> bool:
@@ -64,7 +77,7 @@ def _is_corrected(pair: Pair, kind: Kind, visible: Visibility) -> bool:
     source = pair.emias
     shown = pair.gosuslugi.current
     if source.current is None or shown is None:
-        return Reason.OUTDATED in visible.reasons
+        return Reason.OUTDATED in visible.reasons  # without a consent, only digests can be compared
     names = source.edits.keys() - ({STATUS} if source.current.get(STATUS) == FINAL else set())
     edited = (field for field in kind.fields if field.name in names and changed(source, field.name))
     return any(

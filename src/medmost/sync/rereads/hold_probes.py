@@ -1,4 +1,8 @@
-"""Read a few records at intervals while a field is held as lost (rules: guards-end, unreadable-labels)."""
+"""Read a few records at intervals while a field is held as lost (rules: guards-end, unreadable-labels).
+
+A field can return without new versions, as when a permission is restored, so polling would not notice it. If
+the field is a restriction label, a sample also shows whether the clinic returns any labels at all.
+"""
 
 from collections.abc import Collection
 from enum import Enum, auto
@@ -36,6 +40,7 @@ from medmost.systems.isolation import attempt
 INTERVAL_SECONDS: Final = 600.0
 SAMPLE_SIZE: Final = 8
 """The number of sampled records with unrestricted labels, and that with restrictive ones."""
+_ANY_CLINIC: Final = ""
 log = structlog.get_logger()
 
 
@@ -51,7 +56,7 @@ async def probe_holds(poller: Poller) -> int:
         if not is_held or key.side is not poller.side:
             continue
         evidence = context.schema_watch.evidence[key]
-        if 0 <= context.clock.now() - evidence.probed_at < INTERVAL_SECONDS:
+        if 0 <= context.clock.now() - evidence.probed_at < INTERVAL_SECONDS:  # a clock can be set back
             continue
         evidence.probed_at = context.clock.now()
         count += 1
@@ -68,6 +73,7 @@ async def _probe(poller: Poller, key: FieldKey, finding: DriftRow) -> None:
     context = poller.context
     if finding.what == "lost" and labels.is_label(context, key):
         await _check_labels(poller, key, finding)
+    # Reading the records that lost the field ends its hold if it is back. Verification reads some anyway.
     is_verified = key.side is Side.EMIAS and key.kind in context.stated_times.kinds
     if not is_verified and context.clock.now() - finding.found_at >= INTERVAL_SECONDS:
         refs = await poller.database.read(partial(missing_values.refs, key=key))
@@ -91,20 +97,24 @@ async def _check_labels(poller: Poller, key: FieldKey, finding: DriftRow) -> Non
     """
     context = poller.context
     scope = context.schema_watch.scope(key)
+    # First the witnesses, which are the clinics that have shown the change. Without any, all are one sample.
     judged_alone = set(scope.witnesses)
     outcomes = set()
-    for clinic in scope.witnesses or [""]:
+    for clinic in scope.witnesses or [_ANY_CLINIC]:
         outcome = await _read_labels(poller, key, finding, clinic)
-        if outcome is _Labels.TOO_FEW:
+        if outcome is _Labels.TOO_FEW:  # a small clinic
             judged_alone.discard(clinic)
         else:
             outcomes.add(outcome)
         if outcome is _Labels.UNREADABLE:
             break
     is_unreadable = _Labels.UNREADABLE in outcomes
+    # Then the rest, because one server can have lost the labels of all its clinics.
+    is_limited = bool(scope.held_clinics)
+    is_still_undecided = bool(scope.witnesses) and not is_unreadable
     has_spread = False
-    if scope.held_clinics or (scope.witnesses and not is_unreadable):
-        others = await _read_labels(poller, key, finding, "", without=judged_alone)
+    if is_limited or is_still_undecided:
+        others = await _read_labels(poller, key, finding, _ANY_CLINIC, without=judged_alone)
         has_spread = others is _Labels.UNREADABLE or (is_unreadable and others is _Labels.TOO_FEW)
 
     def store(tx: Transaction) -> None:
@@ -113,7 +123,8 @@ async def _check_labels(poller: Poller, key: FieldKey, finding: DriftRow) -> Non
         labels.set_unreadable(work, key, is_unreadable=is_unreadable or has_spread)
         finish(work)
 
-    if is_unreadable or has_spread or outcomes == {_Labels.READABLE}:
+    is_readable_everywhere = outcomes == {_Labels.READABLE}
+    if is_unreadable or has_spread or is_readable_everywhere:
         await poller.database.write(store)
 
 
@@ -131,9 +142,10 @@ async def _read_labels(
     for pair in sample:
         record = await attempt(partial(poller.system.read, key.kind), pair.emias.ref or "")
         if not isinstance(record, Observation) or record.gone or record.version != pair.emias.version:
-            continue
+            continue  # a doctor may have removed the label in an edit
         if shows_field(context, key, finding.at, record.doc):
             return _Labels.READABLE
+        # Doctors release a result by removing a restrictive label, so only the others count.
         vanished += labels.is_unrestricted(context, key, pair)
     if has_too_few:
         return _Labels.TOO_FEW
@@ -151,17 +163,19 @@ def _sample(
 ) -> list[Pair]:
     """Return records that had labels before the hold. Those known to have lost them come last.
 
-    If `clinic` is empty, they come from all clinics except those in `without`.
+    For `_ANY_CLINIC`, they come from all clinics except those in `without`.
     """
 
     def is_wanted(row: PairRow) -> bool:
         own = owning_clinic(row.pair)
         return own == clinic if clinic else own not in without
 
+    # The records that are known to have lost the field.
     tracked = {value.pair for value in missing_values.of_field(tx, key, [*Missing])}
     rows = filter(is_wanted, pairs.by_ids(tx, context.cipher, sorted(tracked)).values())
     found = {row.pair.id: row.pair for row in rows if has_field(context, key, finding.at, row)}
     is_unrestricted = partial(labels.is_unrestricted, context, key)
+    # The records that have not been read since the hold began, so they are an independent sample.
     untracked_count = 0
     for batch in pairs_with_field(tx, context, key, finding.at, clinic):
         earlier = (row for row in batch if row.observed_at.get(key.side.value, 0.0) < finding.found_at)

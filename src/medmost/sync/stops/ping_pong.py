@@ -1,4 +1,8 @@
-"""Detect two writers that repeatedly revert a field, and require manual review (rule: two-writers)."""
+"""Detect two writers that repeatedly revert a field, and require manual review (rule: two-writers).
+
+An example is a nightly import that restores a phone number in one system, while a program in the other system
+restores the previous one.
+"""
 
 import hashlib
 from typing import Any
@@ -10,6 +14,7 @@ from medmost.domain.kinds import Kind, Style
 from medmost.domain.merge import PlannedWrite, changed
 from medmost.domain.pair import Pair
 from medmost.domain.record import BOTH, Side, SideState
+from medmost.domain.safety_stops import FieldFlip
 
 
 def detect_ping_pong(pair: Pair, kind: Kind, side: Side, planned: PlannedWrite, now: float) -> bool:
@@ -21,22 +26,13 @@ def detect_ping_pong(pair: Pair, kind: Kind, side: Side, planned: PlannedWrite, 
     flipped = False
     if planned.op != "put":
         return False
-    target_fields = pair.side(side).current or {}
     for name, value in planned.fields.items():
         if name in pair.pending_decisions or name in pair.review_fields:
             pair.stops.recent_flips.pop(name, None)
             continue
         if kind.field(name).style is not Style.REPLACE:
-            continue
-        history = tuple(pair.stops.recent_flips.get(name) or ())
-        current_digest = _digest(target_fields.get(name))
-        if history and history[-1].to == side.value and history[-1].value == current_digest:
-            history = ()  # only one side is changing this value, so there is no loop
-        if all(name not in (pair.side(either).baseline or {}) for either in BOTH):
-            history = ()  # no write has been applied yet, although the winner may have changed
-        # Skip this flip if the write is only a retry of a value that never arrived.
-        if not history or _changed_since_baseline(pair.side(side), name):
-            history = safety_stops.add_flip(history, current_digest, now)
+            continue  # statuses and histories only move forward
+        history = _flips_so_far(pair, side, name, now)
         turns = safety_stops.add_flip(history, _digest(value), now, side.value)
         if safety_stops.too_many_flips(turns).stops:
             pair.stops.recent_flips.pop(name, None)
@@ -46,6 +42,22 @@ def detect_ping_pong(pair: Pair, kind: Kind, side: Side, planned: PlannedWrite, 
         else:
             pair.stops.recent_flips[name] = list(turns)
     return flipped
+
+
+def _flips_so_far(pair: Pair, target: Side, name: str, now: float) -> tuple[FieldFlip, ...]:
+    """Return the values that the field has recently had, up to the target's current one."""
+    history = tuple(pair.stops.recent_flips.get(name) or ())
+    current_digest = _digest((pair.side(target).current or {}).get(name))
+    # The target still has medmost's last write. Only one side is changing this value, so there is no loop.
+    if history and history[-1].to == target.value and history[-1].value == current_digest:
+        history = ()
+    # No write has been applied yet, although the winner may have changed.
+    if all(name not in (pair.side(either).baseline or {}) for either in BOTH):
+        history = ()
+    # The write only retries a value that never arrived, so no one has reverted it.
+    if history and not _changed_since_baseline(pair.side(target), name):
+        return history
+    return safety_stops.add_flip(history, current_digest, now)
 
 
 def _changed_since_baseline(state: SideState, name: str) -> bool:

@@ -111,6 +111,7 @@ def _start() -> None:
     _record_bodies()
     if CHANGED_FILES:
         _coverage.set_option("run:disable_warnings", ["no-data-collected"])
+        _coverage.set_option("run:core", "ctrace")  # the default core cannot switch contexts
         _coverage.start()
 
 

@@ -84,7 +84,7 @@ ADDED = {
     "erased_set": {"version": 2, "content": "record", "source": "r1"},
     "waiting_since": 24.0,
     "corrected_at": "2026-12-01T10:00:00Z",
-    "review": [True, [b"a"], "anna", 25.0],
+    "review": [True, "version", "anna", 25.0, [b"a"]],
     "is_released": True,
     "is_listed": True,
     "kept_for": b"b",

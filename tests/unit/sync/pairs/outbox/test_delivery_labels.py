@@ -100,13 +100,18 @@ def plan_of(side=PORTAL, op="put", names=("status",), retracted_for=()):
 
 def labeled(pair, plan, side=PORTAL, **stored):
     """Label the pair's only delivery, and return it as it is stored afterwards."""
-    defaults = dict.fromkeys(Delivery.__struct_fields__, 0) | {"triggers": "", "clinic": ""}
+    defaults = dict.fromkeys(Delivery.__struct_fields__, 0) | {
+        "kind": pair.kind,
+        "triggers": "",
+        "clinic": "",
+    }
     delivery = Delivery(**defaults | {"state": DeliveryState.DUE} | stored)
     saved = [replace(delivery)]
     work = SimpleNamespace(
         context=CONTEXT,
         now=NOW,
         delivery=lambda *key: delivery if key == (pair.id, side) else None,
+        has_new_version=lambda _: True,
         promote_delivery=lambda promoted, rank: saved.append(replace(promoted, rank=rank)),
         save_delivery=lambda changed: saved.append(replace(changed)),
     )

@@ -2,7 +2,7 @@
 
 import pytest
 
-from medmost.domain.results.corrections import corrected_fields
+from medmost.domain.results.corrections import corrected_fields, findings_differ
 from medmost.domain.results.findings import changed_defects, has_new_hidden_note
 from medmost.domain.results.pair_part import SharedNotes
 from support.memory.app import mappings
@@ -36,3 +36,18 @@ def test_hidden_note_is_new_only_if_the_earlier_version_is_known_to_lack_it():
     assert has_new_hidden_note(SharedNotes(), after)
     assert not has_new_hidden_note(SharedNotes(shown=(b"note",)), after)
     assert not has_new_hidden_note(None, after)
+
+
+@pytest.mark.parametrize(
+    ("status", "changes", "differs"),
+    [
+        ("preliminary", {"status": "final"}, False),
+        ("preliminary", {"status": "final", "conclusion": "Выше нормы"}, True),
+        ("cancelled", {"status": "final"}, True),
+        ("final", {"status": "preliminary"}, True),
+        ("final", {"observations": [ROW, {"name": "Калий", "value": "4"}]}, True),
+    ],
+)
+def test_only_a_confirmation_leaves_a_signed_file_current(status, changes, differs):
+    before = STATED | {"status": status}
+    assert findings_differ(mappings()["result"].kind, before, before | changes) is differs

@@ -2,7 +2,14 @@
 
 import pytest
 
+from medmost.config.system_files import with_channels
+from medmost.domain.merge import PlannedWrite
+from medmost.domain.pair import Pair
+from medmost.domain.reasons import Reason
 from medmost.domain.record import Side
+from medmost.domain.rollout.wrong_copies import plan_withdrawal
+from medmost.domain.states import Presence
+from medmost.domain.visibility import Display, Visibility
 from medmost.domain.wait_reasons import WaitReason
 from medmost.features.records.pairs.schemas import ListPairs
 from medmost.features.records.pairs.service import list_pairs
@@ -66,6 +73,16 @@ async def test_corrected_result_is_withdrawn_until_writes_resume(clinic, card, s
     (copy,) = shown(clinic)
     assert copy["conclusion"] != without_correction_mark(copy["conclusion"]) == "исправлено"
     assert await clinic.env.states("result") == {"level": 1}
+
+
+@pytest.mark.parametrize(("channel", "write"), [("exchange", PlannedWrite("delete", {})), ("remd", None)])
+def test_corrected_document_waits_for_its_next_version(channel, write):
+    kind = with_channels(mappings(), {"result": channel})["result"].kind
+    pair = Pair(id=1, kind="result")
+    for state in (pair.gosuslugi, pair.emias):
+        state.presence = Presence.HERE
+    outdated = Visibility(Display.CORRECTING, frozenset({Reason.OUTDATED}))
+    assert plan_withdrawal(pair, kind, outdated, PlannedWrite("put", {}), lambda _: True) == write
 
 
 @pytest.mark.parametrize("cause", [None, *BLOCKS])

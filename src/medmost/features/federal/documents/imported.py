@@ -157,8 +157,9 @@ def _is_outdated(
         corrected_at = corrected_at or row.pair.emias.stamp  # release 0.12.0 has stored no such time
     if corrected_at is None:
         return stored is not None
-    created = parse_timestamp(checked.header.created)  # it may have no seconds
-    signed_at = signing_time(checked.by_doctor.der) or (created and created + timedelta(minutes=1))
+    created, signed_at = parse_timestamp(checked.header.created), signing_time(checked.by_doctor.der)
+    if created and (signed_at is None or signed_at < created):  # the doctor's computer has a slow clock
+        signed_at = created + timedelta(minutes=1)  # the file's date may have no seconds
     return signed_at is not None and signed_at + SAVING_TIME < corrected_at
 
 

@@ -172,6 +172,28 @@ async def test_file_that_was_signed_before_a_correction_waits_for_another(
             assert list(register.registered.values()) == [emias.files[ref].file]
 
 
+@pytest.mark.parametrize(("minutes_after_correction", "is_registered"), [(0, True), (-3, False)])
+async def test_signature_from_a_slow_clock_has_the_date_of_its_file(
+    tmp_path: Path, minutes_after_correction: int, is_registered: bool
+) -> None:
+    register = Register()
+    emias = SignedFileSource()
+    clock = ManualClock()
+    corrected_at = CREATED + timedelta(hours=1, seconds=50)
+    async with clinic(tmp_path, clock=clock, remd=register.at(tmp_path), emias=emias) as env:
+        register.connect(env)
+        ref = env.emias.put("result", record("result"))
+        await deliver(env)
+        env.emias.put("result", env.emias.doc("result", ref) | CORRECTED, ref, corrected_at)
+        await deliver(env)
+        created = corrected_at + timedelta(minutes=minutes_after_correction)
+        signed = await signed_document(env, tmp_path, ref, 1, created=created)
+        emias.files[ref] = dated(signed, created.astimezone(UTC) - timedelta(minutes=4))
+        clock.at += 301
+        await deliver(env)
+        assert len(register.received) == is_registered
+
+
 async def test_file_that_stays_outdated_gets_a_task(tmp_path: Path) -> None:
     register = Register()
     emias = SignedFileSource()

@@ -18,6 +18,14 @@ class ReviewedField(Struct):
     lines: list[tuple[str, bool]]
 
 
+class SoleSentence(Struct):
+    """The sentence that is a record's only doubt. Records of one `group` can be released together."""
+
+    group: str
+    text: str
+    passage: str  # the sentence and the rest of its text
+
+
 class ReviewedRecord(Struct, kw_only=True):
     """A complete record with the causes of its review.
 
@@ -25,7 +33,6 @@ class ReviewedRecord(Struct, kw_only=True):
         version: A keyed hash of what is shown here. A decision must quote it.
         reference: The record's name in the journal, whose readers must not learn which record it is.
         doubts: The cause and the subject of each.
-        sentence: The sentence that is the only cause, as a keyed hash and as a text.
     """
 
     pair: int
@@ -35,7 +42,7 @@ class ReviewedRecord(Struct, kw_only=True):
     is_shown: bool
     fields: list[ReviewedField]
     doubts: list[tuple[str, str]]
-    sentence: tuple[str, str] | None
+    sentence: SoleSentence | None
     decided_by: str
     decided_at: float | None
 

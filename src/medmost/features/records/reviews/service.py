@@ -17,7 +17,9 @@ from medmost.features.records.reviews.schemas import (
     ReviewedRecord,
     ReviewList,
     ReviewPage,
+    SoleSentence,
 )
+from medmost.mapping.restrictions import texts_of
 from medmost.operations.effects import Effect, Loss, Unconfirmed
 from medmost.operations.viewer import disclose
 from medmost.store.records.indexes import reviews
@@ -67,11 +69,14 @@ def _reference(app: App, row: PairRow) -> str:
     return app.context.cipher.tag("reviewed record", str(row.pair.id))
 
 
-def _sole_sentence(app: App, case: Case) -> tuple[str, str] | None:
+def _sole_sentence(app: App, case: Case) -> SoleSentence | None:
     if case.state not in UNDECIDED or len(case.open_doubts) != 1 or not case.open_doubts[0].is_sentence:
         return None
-    text = case.open_doubts[0].subject
-    return sentence_id(app.context, case.clinic, text), text
+    sentence = case.open_doubts[0].subject
+    # A test's name and its outcome can be two sentences, so results share one only with all that follows it.
+    texts = [" ".join(str(text or "").split()) for text in texts_of(case.fields)]
+    passage = " ".join(text[text.index(sentence) :] for text in texts if sentence in text) or sentence
+    return SoleSentence(sentence_id(app.context, case.clinic, passage), sentence, passage)
 
 
 def _describe(app: App, row: PairRow, case: Case) -> ReviewedRecord:
@@ -116,7 +121,7 @@ def _shown_cases(work: WorkingSet, app: App, request: DecideReview) -> list[tupl
 
 def _effect(app: App, request: DecideReview, cases: list[tuple[PairRow, Case]]) -> Effect:
     sentences = [_sole_sentence(app, case) for __, case in cases]
-    is_shared = all(sentences) and len({found[0] for found in sentences if found}) == 1
+    is_shared = all(sentences) and len({found.group for found in sentences if found}) == 1
     if len(cases) > 1 and not (is_shared and request.act == "release"):
         message = _("only results whose sole doubt is one shared sentence can be released together")
         raise Fatal("MM-TASK-INPUT", message)

@@ -304,6 +304,21 @@ async def test_only_one_shared_sentence_is_released_together(tmp_path) -> None:
         assert {"c", "later"} < set(await reviewer.records())
 
 
+@pytest.mark.parametrize("separator", [" ", "\n", " Метод ИФА. "])
+async def test_sentence_is_not_shared_if_another_outcome_follows_it(tmp_path, separator) -> None:
+    clinic = laboratory()
+    for name, outcome in (("a", "Не обнаружено."), ("b", "Не обнаружено."), ("positive", "Обнаружено.")):
+        put(clinic, name, f"Исследование на ВИЧ.{separator}{outcome}")
+    async with clinic.synchronized(tmp_path) as env:
+        reviewer = Reviewer(env, tmp_path)
+        records = await reviewer.records()
+        assert records["a"].sentence == records["b"].sentence
+        assert records["a"].sentence.passage.endswith(". Не обнаружено.")
+        with pytest.raises(Fatal, match="MM-TASK-INPUT"):
+            await reviewer.decide("release", "a", "positive")
+        assert copies(env) == set()
+
+
 async def test_task_names_the_doubt_and_needs_a_consent(tmp_path) -> None:
     clinic = laboratory()
     put(clinic, "a", FINDING)

@@ -216,7 +216,7 @@ async def link_policy(site: Site, page: Page) -> None:
     await page.get_by_label("Номер вашего полиса ОМС").fill(citizen["policy_number"])
     await page.get_by_label("Я прочитал(а) согласие").check()
     await page.get_by_role("button", name="Согласиться и подключить").click()
-    await expect(page.get_by_text("Отключить", exact=True).first).to_be_visible()
+    await expect(page.get_by_role("status")).to_contain_text("полис подключён")
 
 
 async def reload_until(page: Page, selector: str, count: int) -> None:
@@ -300,7 +300,6 @@ async def erase_link_and_retract(site: Site, browser: MonitoredBrowser, portal: 
     listed = await portal.locator("[data-document]").get_attribute("data-document")
     await run_operation(site.systems, "person.erase", policy=site.citizen["policy_number"])
     await link_policy(site, await browser.page())
-    await causes(site)  # the erased card is read again by the next poll
     await sign_documents(site, await browser.page(), doctor, count=1)
     await reload_until(portal, f"[data-document]:not([data-document='{listed}'])", 1)
     await expect(portal.locator("[data-document]")).to_have_text([re.compile("Гемоглобин.*141", re.DOTALL)])
@@ -340,7 +339,6 @@ async def test_guides_lead_from_an_empty_directory_to_a_result_and_a_booking(
 
         citizen = await browser.page()
         await link_policy(site, citizen)
-        await expect(citizen.get_by_role("status")).to_contain_text("полис подключён")
         await sign_documents(site, await browser.page(), doctor, count=2)
         await enter_esia(citizen, f"{site.portal}/cabinet/health", site.citizen)
         await expect(citizen.get_by_role("link", name="Записаться к врачу")).to_be_visible()

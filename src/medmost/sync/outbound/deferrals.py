@@ -2,7 +2,7 @@
 
 from medmost.domain.merge import PlannedWrite
 from medmost.domain.reads.rereads import MAX_WAIT_SECONDS
-from medmost.domain.record import Side
+from medmost.domain.record import POLICY, Side
 from medmost.domain.results.marks import RESULT
 from medmost.domain.states import DeliveryState, Presence
 from medmost.domain.wait_reasons import WaitReason
@@ -10,10 +10,12 @@ from medmost.store.channels import documents
 from medmost.store.controls.held_changes import DELETES
 from medmost.store.records.outbox.deliveries import Delivery
 from medmost.store.records.pairs import PairRow
+from medmost.store.records.reads import pending_reads
 from medmost.sync.drift.held_fields import must_wait
 from medmost.sync.drift.labels import missing_labels
 from medmost.sync.outbound.consent_waits import wait_for_consent
 from medmost.sync.outbound.first_polls import FirstPolls
+from medmost.sync.pairs.document_cards import current_card
 from medmost.sync.pairs.patients.owners import blocking_policy
 from medmost.sync.pairs.planning import Plan, plan_pair
 from medmost.sync.pairs.replan import replan
@@ -76,7 +78,7 @@ def defers_write(claim: Claim, plan: Plan, polls: FirstPolls) -> bool:
         claim.postpone(STAGE_RETRY_SECONDS, WaitReason.HELD_FIELD)
         return True
     # The record's counterpart may be in a list that polling has not read to the end yet.
-    if polls.may_miss_counterpart(claim.row, op):
+    if polls.may_miss_counterpart(claim.row, op) or _awaits_erased_card(claim):
         claim.postpone(FIRST_POLL_RETRY_SECONDS, WaitReason.FIRST_READING)
         return True
     if claim.side is not Side.GOSUSLUGI:
@@ -107,6 +109,14 @@ def defers_for_consent(claim: Claim, plan: Plan) -> bool:
     if reason is not None:
         claim.postpone(CONSENT_RETRY_SECONDS, reason)
     return reason is not None
+
+
+def _awaits_erased_card(claim: Claim) -> bool:
+    """Return whether an erased patient's new link has read a record before the card for its document."""
+    work, row = claim.work, claim.row
+    if row.pair.result.erased_set is None or current_card(work.tx, work.context, row.patient_index):
+        return False
+    return bool(pending_reads.next_batch(work.tx, Side.EMIAS.value, [POLICY]))
 
 
 def _is_deleted_result(claim: Claim) -> bool:

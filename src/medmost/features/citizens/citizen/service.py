@@ -397,7 +397,9 @@ class CitizenService:
         id_ = await self._database.write(lambda tx: self._open(tx, choice, document, representative))
         log.info("a citizen linked a policy", link=id_)
         session.last_action = Action("linked", choice.holder, target, id_)
-        if self._engine.running:  # confirm the link now, because a long history takes many seconds to read
+        # A long history takes many seconds to read. After an erasure, the next page needs the card from it.
+        cipher = self._context.cipher
+        if self._engine.running and not cipher.was_erased(links.patient_index(cipher, choice.number)):
             task = asyncio.create_task(self._catch_up(choice.number))
             self._backlog_reads.add(task)
             task.add_done_callback(self._backlog_reads.discard)

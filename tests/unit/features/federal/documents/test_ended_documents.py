@@ -96,7 +96,7 @@ class Site:
     async def erase(self):
         await erase_person(self.app, ErasePerson(remd.ANNA))
 
-    async def link(self):
+    async def link(self, *, waits=True):
         request = LinkRequest(
             account="1000000001",
             policy_number=remd.ANNA,
@@ -104,7 +104,8 @@ class Site:
             consent_hash="",
         )
         await self.env.database.write(lambda tx: open_link(tx, self.env.context, request))
-        await self.wait()
+        if waits:
+            await self.wait()
 
 
 @asynccontextmanager
@@ -266,6 +267,26 @@ async def test_new_link_continues_the_set_of_an_erased_document(site, monkeypatc
     site.env.emias.edit("result", site.ref, confidentialityCode="NOPAT")
     await site.wait()
     assert (await site.letter()).count("REMD number") == (1 if is_released else 2)
+
+
+async def test_new_link_of_an_erased_patient_is_confirmed_with_its_card(site, monkeypatch):
+    await site.erase()
+    pages, anna = citizen_pages(site.env), session_of(site.env, remd.ANNA, "1000000001")
+    monkeypatch.setattr(site.env.engine, "running", True)
+    await pages.accept_consent(anna, 0, pages.document("ru").sha256, "ru")
+    assert await site.env.database.read(lambda tx: pairs.latest_ids(tx, "policy", 5))
+
+
+async def test_next_version_waits_for_the_card_of_a_new_link(site):
+    await site.erase()
+    await site.link(waits=False)
+    await site.env.engine.pollers[Side.EMIAS].read_records([("result", site.ref)])
+    while await site.env.engine.deliverers[Side.GOSUSLUGI]._run_once():
+        pass
+    assert await site.tasks() == []
+    await site.wait(31)
+    await site.sign()
+    assert (site.versions(), await site.tasks()) == ([[1, 2]], [])
 
 
 @pytest.mark.parametrize("is_before", [False, True])

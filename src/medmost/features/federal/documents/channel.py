@@ -249,9 +249,12 @@ class RemdChannel:
         return await check.compare(kind, self._drafts.editions_of(kind))
 
     async def register_again(self, kind: str, ref: str) -> bool:
-        """Resubmit a document that РЭМД has lost. Return False if its file is withheld."""
+        """Resubmit a document that РЭМД has lost. Return False if its file is withheld or may be outdated."""
         document = await self._registered.document(kind, int(ref))
         if self._registration is None or document is None:
+            return False
+        sources = await self._database.read(partial(self._last_reads.sources, pair=document.pair))
+        if await self._last_reads.seconds_to_wait(document.pair, sources) is not None:
             return False
         with suppress(Stale):
             await self._registration.resubmit(document)

@@ -16,6 +16,7 @@ from medmost.store.channels import documents
 from medmost.systems.http.transport import HttpResponse
 from medmost.systems.soap.envelope import fault
 from support.documents.clinic import clinic, deliver, record, sign_all
+from support.fakes.fer_hub import BORIS
 from support.fakes.remd import Register
 from support.memory.app import ManualClock, MemoryEnv
 from support.memory.citizen import operator_app
@@ -67,6 +68,28 @@ async def test_lost_document_is_found_and_registered_again(
         document = await env.database.read(lambda tx: documents.by_uid(tx, env.context.cipher, lost))
         assert document.contents.emdr_id == "186.77.27.01.000000777"
         assert (await run_audit(env)).healthy
+
+
+@pytest.mark.parametrize(
+    "change", [{"conclusion": "Исправлено"}, {"confidentialityCode": "NOPAT"}, {"policyNumber": BORIS}]
+)
+async def test_lost_document_is_not_registered_again_after_an_unpolled_change(tmp_path: Path, change) -> None:
+    register = Register()
+    clock = ManualClock()
+    async with clinic(tmp_path, clock=clock, remd=register.at(tmp_path)) as env:
+        register.connect(env)
+        ref = env.emias.put("result", record("result"))
+        await deliver(env)
+        await sign_all(env, tmp_path)
+        await register.work()
+        clock.at += 1000
+        register.registered.clear()
+        report = await run_audit(env)
+        assert [finding.what for finding in report.findings] == ["document_lost"]
+        env.emias.edit("result", ref, **change)
+        assert await run_repair(env, report) == 0
+        await register.work()
+        assert register.registered == {}
 
 
 async def test_document_not_sent_by_medmost_is_listed_as_foreign(tmp_path: Path) -> None:

@@ -38,7 +38,7 @@ from medmost.sync.rereads import connections
 from medmost.systems.adapter.patients import DIRECTORY
 from medmost.systems.contract import System
 from medmost.systems.http.context_vars import set_temporarily
-from medmost.translation import verbatim
+from medmost.translation import join
 
 WRITES: tuple[Fate, ...] = ("create", "update", "delete")
 MAX_EXAMPLES = 10
@@ -136,11 +136,9 @@ async def _build_plan(
             if result.error is not None:
                 plan.errors[f"{kind} {side}"] = result.error.code
             coverage = coverage_of(context.mappings[kind], side, sample.docs, context.own_members[side])
-            title = verbatim("{system}: {kind}").format(
-                system=SYSTEM_NAMES[side], kind=context.kind(kind).title
-            )
-            if warning := absence_warning(title, coverage):
-                plan.warnings.append(warning.as_dict())
+            if warning := absence_warning(coverage):
+                parts = [SYSTEM_NAMES[side], context.kind(kind).title, warning]
+                plan.warnings.append(join(": ", parts).as_dict())
     for kind in kinds:
         classifier = _OutcomeClassifier(context, context.kind(kind), first_new_id)
         after: int | None = 0

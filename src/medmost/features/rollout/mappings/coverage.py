@@ -93,15 +93,15 @@ def coverage_of(
     return coverage
 
 
-def absence_warning(kind: Message, coverage: Coverage) -> Message | None:
+def absence_warning(coverage: Coverage) -> Message | None:
     """Return a warning about the mapped fields that no record has, or None if there are none."""
     absent = [
         verbatim("{field} ({at}{hint})").format(field=field.field, at=field.at, hint=suggestion_hint(field))
         for field in coverage.fields
         if field.absent
     ]
-    message = _("{kind}: no record in a sample of {count} has these mapped fields: {fields}")
-    return message.format(kind=kind, count=coverage.records, fields=join(", ", absent)) if absent else None
+    message = _("no record in a sample of {count} has these mapped fields: {fields}")
+    return message.format(count=coverage.records, fields=join(", ", absent)) if absent else None
 
 
 def suggestion_hint(field: FieldCoverage) -> Message:

@@ -32,7 +32,7 @@ from medmost.systems.contract import Health, MayHideDeletes, Page, System, compl
 from medmost.systems.error_mapping import root_cause
 from medmost.systems.fhir.graph import ENCOUNTER, EPISODE, ORDER
 from medmost.systems.fhir.system import FhirSystem
-from medmost.translation import Message
+from medmost.translation import Message, join
 from medmost.translation import gettext as _
 
 SKEW_WARNING_SECONDS = 5.0
@@ -164,12 +164,13 @@ def _check_reachable(findings: FindingsBuilder, health: Health) -> bool:
 
 async def _check_deletes(findings: FindingsBuilder, system: MayHideDeletes, mapping: KindMapping) -> None:
     kind = mapping.kind
-    message = _(t"{Message(kind.title_ru, kind.name)}: polling cannot detect deleted records")
+    title = Message(kind.title_ru, kind.name)
+    message = _("polling cannot detect deleted records")
     try:
         if not await system.detects_deletes(kind.name):
-            findings.add("DELETES", "warning", message, kind=kind.name)
+            findings.add("DELETES", "warning", message, kind=kind.name, title=title)
     except MedmostError as error:
-        findings.add_error("DELETES", error, message, kind=kind.name)
+        findings.add_error("DELETES", error, join(": ", [title, message]), kind=kind.name)
 
 
 async def _check_scope(findings: FindingsBuilder, system: FhirSystem, type_: str) -> None:
@@ -335,19 +336,22 @@ def _check_coverage(
         for name, field in absent.items()
         if is_used and (name in ESSENTIAL or field.at not in standard_paths)
     }
-    if warning := absence_warning(title, coverage):
+    if warning := absence_warning(coverage):
         is_minor = bool(doubtful) and all(
             name in NORMALLY_EMPTY and not field.suggestion for name, field in doubtful.items()
         )
         counts = dict.fromkeys(absent, 0)
         severity: Severity = "warning" if doubtful else "ok"
-        findings.add("COVERAGE", severity, warning, kind=kind.name, fields=counts, minor=is_minor)
+        findings.add(
+            "COVERAGE", severity, warning, kind=kind.name, title=title, fields=counts, minor=is_minor
+        )
     if findings.side is Side.EMIAS and (label := absent.get("access_label")):
         message = _(
-            t"{title}: no record in a sample of {len(records)} has access_label ({label.at}), so nothing is "
-            t"withheld by label"
+            t"no record in a sample of {len(records)} has access_label ({label.at}), so nothing is withheld "
+            t"by label"
         )
-        findings.add("LABELS", "warning" if label.field in doubtful else "ok", message, kind=kind.name)
+        severity = "warning" if label.field in doubtful else "ok"
+        findings.add("LABELS", severity, message, kind=kind.name, title=title)
 
 
 def _format_errors(kind: Kind, error_counts: Counter[tuple[str, str]], lang: str) -> str:

@@ -4,12 +4,14 @@ from http import HTTPStatus
 from typing import Final
 
 import msgspec
+from msgspec.structs import asdict
 
 from medmost.domain.errors import MedmostError
 from medmost.domain.record import SYSTEM_NAMES, Side
+from medmost.features.setup.checks.merging import KindWarning
 from medmost.features.setup.checks.schemas import CheckFinding, Severity
 from medmost.systems.error_mapping import root_cause
-from medmost.translation import EMPTY, Message, verbatim
+from medmost.translation import EMPTY, Message, join, verbatim
 from medmost.translation import gettext as _
 
 ADVICE: Final[dict[str, Message]] = {
@@ -116,26 +118,31 @@ class FindingsBuilder:
         message: Message,
         *,
         kind: str | None = None,
+        title: Message | None = None,
         fields: dict[str, int] | None = None,
         red: bool = False,
         minor: bool = False,
         advice: Message | None = None,
     ) -> None:
-        """Add a finding. `code` is prefixed with `MM-CHECK-`, and the messages with the system's name."""
+        """Add a finding. `code` is prefixed with `MM-CHECK-`, and the messages with the system's name.
+
+        A data type's `title` follows that name, and lets `merge_warnings` merge the warning with others.
+        """
         todo = EMPTY if severity == "ok" else advice or ADVICE.get(code, EMPTY)
-        self.findings.append(
-            CheckFinding.create(
-                code=f"MM-CHECK-{code}",
-                severity=severity,
-                system=self.side.value,
-                message=verbatim("{system}: {reason}").format(system=SYSTEM_NAMES[self.side], reason=message),
-                kind=kind,
-                fields=fields or {},
-                red=red or severity == "problem",
-                minor=minor,
-                todo=todo,
-            )
+        finding = CheckFinding.create(
+            code=f"MM-CHECK-{code}",
+            severity=severity,
+            system=self.side.value,
+            message=join(": ", filter(None, [SYSTEM_NAMES[self.side], title, message])),
+            kind=kind,
+            fields=fields or {},
+            red=red or severity == "problem",
+            minor=minor,
+            todo=todo,
         )
+        if title and severity == "warning":
+            finding = KindWarning(**asdict(finding), title=title, statement=message)
+        self.findings.append(finding)
 
     def add_error(self, code: str, error: MedmostError, message: Message, *, kind: str | None = None) -> None:
         """Add a problem, with the code and message of the underlying error appended."""

@@ -43,7 +43,7 @@ from medmost.store.transaction import Transaction
 from medmost.systems.adapter.definition.capabilities import limits_of
 from medmost.systems.adapter.definition.language import SystemFile
 from medmost.systems.http.repeats import without_repeats
-from medmost.translation import Message, verbatim
+from medmost.translation import Message, join, verbatim
 from medmost.translation import gettext as _
 
 CHECK_STEPS = 3
@@ -171,7 +171,7 @@ def _inapplicable_codes(system: SystemFile) -> Iterator[str]:
 
 
 def unsupported_guarantees(config: Config) -> list[CheckFinding]:
-    """Return a warning for each guarantee that the configured systems cannot support.
+    """Return a warning for each configured system, with a line for each guarantee that it cannot support.
 
     The result is empty for the built-in system definitions.
     """
@@ -181,11 +181,11 @@ def unsupported_guarantees(config: Config) -> list[CheckFinding]:
             severity="warning",
             system=side.value,
             kind="",
-            message=verbatim("{title}: {reason}").format(title=system.title, reason=message),
+            message=verbatim("{title}: {reason}").format(title=system.title, reason=join("\n", limits)),
             todo=_("this is a limitation of the system; `medmost system try` lists what it supports"),
         )
         for side, system in systems_of(config).items()
-        for message in limits_of(system)
+        if (limits := list(limits_of(system)))
     ]
 
 

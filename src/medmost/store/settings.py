@@ -11,8 +11,8 @@ from medmost.store.transaction import Deferred, Transaction, lock_exclusive, que
 
 UNREPORTED = "results.unreported"
 """The number of laboratory Observations that have had no report for a day."""
-EPISODES_READ_SINCE = "episodes.read_since"
-"""The setting with the time of the upgrade from a release up to 0.11.0."""
+READER_CHANGED_AT = "episodes.read_since"
+"""The time of the latest upgrade that changed how a FHIR record is read (rule: read-after-upgrade)."""
 
 
 def setting(tx: Transaction, name: str) -> str | None:

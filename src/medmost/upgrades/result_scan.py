@@ -2,7 +2,7 @@
 
 To apply a new rule to stored results, add a `Check` to `CHECKS`, and restart the pass in the release's
 migration by setting `results.review` to `{}`. Every check runs again, so it must be idempotent. The pass does
-not delay the start, so the main path needs a guard for the results that it has not reached.
+not delay the start. Meanwhile, a first copy or a document waits for a new read (rule: read-after-upgrade).
 """
 
 from collections.abc import Callable

@@ -40,9 +40,9 @@ class Step:
     """Whether the main path relies on the step. A step that reads every pair must not delay the start."""
 
 
-def _store_episodes_time(tx: Transaction, context: Context, _after: int) -> None:
-    """Store the time before which FHIR records were read without their Encounters' and Patients' labels."""
-    settings.set_setting(tx, settings.EPISODES_READ_SINCE, str(context.clock.now()))
+def _store_reader_time(tx: Transaction, context: Context, _after: int) -> None:
+    """Have each stored FHIR record read again before it is sent (rule: read-after-upgrade)."""
+    settings.set_setting(tx, settings.READER_CHANGED_AT, str(context.clock.now()))
 
 
 def _count_linked_citizens(tx: Transaction, _context: Context, _after: int) -> int | None:
@@ -55,7 +55,7 @@ STEPS: Final = (
     Step("upgrade.causes", indexes.classify_causes, delays_start=True),
     Step("upgrade.missing_values", held_pairs.adopt_missing_values, delays_start=True),
     Step("upgrade.rejections", held_pairs.reopen_rejections, delays_start=True),
-    Step("upgrade.episodes", _store_episodes_time, delays_start=True),
+    Step("upgrade.episodes", _store_reader_time, delays_start=True),
     Step("upgrade.acknowledgments", acknowledgments.convert, delays_start=True),
     Step("upgrade.linked_citizens", _count_linked_citizens),
     Step("upgrade.schedule_index", offered_slots.index_schedules),

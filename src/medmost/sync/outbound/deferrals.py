@@ -1,6 +1,7 @@
 """Return a claimed delivery to the outbox if its write cannot be sent yet."""
 
 from medmost.domain.merge import PlannedWrite
+from medmost.domain.pairing import undelivered_edits
 from medmost.domain.reads.rereads import MAX_WAIT_SECONDS
 from medmost.domain.record import POLICY, Side
 from medmost.domain.results.marks import RESULT
@@ -19,7 +20,7 @@ from medmost.sync.pairs.document_cards import current_card
 from medmost.sync.pairs.patients.owners import blocking_policy
 from medmost.sync.pairs.planning import Plan, plan_pair
 from medmost.sync.pairs.replan import replan
-from medmost.sync.pairs.results.disclosures import awaits_note_review, lacks_order_names
+from medmost.sync.pairs.results.disclosures import awaits_note_review, has_hidden_note, lacks_order_names
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.sync.pairs.working_set import WorkingSet
 
@@ -87,16 +88,25 @@ def defers_write(claim: Claim, plan: Plan, polls: FirstPolls) -> bool:
     if op == "create" and claim.row.pair.reads.suspicion is not None:
         claim.postpone(MAX_WAIT_SECONDS, WaitReason.UNVERIFIED)
         return True
+    return not plan.retracts and op != "delete" and _defers_for_read(claim, op, polls)
+
+
+def _defers_for_read(claim: Claim, op: str, polls: FirstPolls) -> bool:
+    """Postpone a write to Gosuslugi if the clinic's record must be read again, and return whether it must."""
     # Release 0.10.0 has stored a note that may concern a withheld test (rule: own-notes-only).
-    if not plan.retracts and op != "delete" and awaits_note_review(claim.work, claim.row.pair):
+    if awaits_note_review(claim.work, claim.row.pair):
         claim.postpone(STAGE_RETRY_SECONDS, WaitReason.REVIEW)
         return True
+    if claim.row.pair.emias.presence != Presence.HERE:
+        return False
+    # An earlier release's reader may have missed a label or an order's name (rule: read-after-upgrade).
+    is_old_read = polls.predates_upgrade(claim.row) and _may_disclose(claim, op)
     # The stored values stay during this read, because its new wording would need another signature.
-    if not plan.retracts and op != "delete" and polls.predates_episodes(claim.row, op) and _is_signed(claim):
+    if is_old_read and _is_signed(claim):
         claim.work.request_read(claim.row.pair.kind, Side.EMIAS, claim.row.pair.emias.ref or "")
         claim.postpone(STAGE_RETRY_SECONDS, WaitReason.REVIEW)
         return True
-    if plan.retracts or not _may_have_changed_unseen(claim, op, polls):
+    if not (is_old_read or _may_have_changed_unseen(claim, op, polls)):
         return False
     _read_source_again(claim)
     return True
@@ -139,6 +149,18 @@ def _revoke_exemption(claim: Claim) -> bool:
     return True
 
 
+def _may_disclose(claim: Claim, op: str) -> bool:
+    """Return whether a write is a first copy, a document, or an update that may concern an HIV test."""
+    context, pair = claim.work.context, claim.row.pair
+    if op == "create":
+        return True
+    # The removal of a note is a retraction, and the clinic may have archived the result.
+    removes_note = has_hidden_note(context, pair.gosuslugi.current, pair.emias.current)
+    if removes_note and not undelivered_edits(pair.emias):
+        return False
+    return context.kind(pair.kind).channel == "remd" or lacks_order_names(context, pair)
+
+
 def _may_have_changed_unseen(claim: Claim, op: str, polls: FirstPolls) -> bool:
     """Return whether the clinic's record may have changed without a new version since it was stored.
 
@@ -146,13 +168,6 @@ def _may_have_changed_unseen(claim: Claim, op: str, polls: FirstPolls) -> bool:
     label that was unreadable returns in the same way, and so does a code that the stored form omits.
     """
     pair = claim.row.pair
-    if op == "delete" or pair.emias.presence != Presence.HERE:
-        return False
-    # The name of an order can reveal an HIV test (rule: hiv-by-name), and an Encounter can have a label.
-    if polls.predates_episodes(claim.row, op):
-        return True
-    if lacks_order_names(claim.work.context, pair) and not _is_signed(claim):
-        return True
     # The record was read while the clinic's restriction labels were unreadable (rule: unreadable-labels).
     has_waited = op == "create" and claim.delivery.reason == WaitReason.HELD_FIELD
     may_have_label = has_waited and bool(missing_labels(claim.work.context, pair))

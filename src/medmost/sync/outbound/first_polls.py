@@ -114,21 +114,15 @@ class FirstPolls:
             return False
         return row.observed_at.get(Side.EMIAS.value, 0.0) < self._results_approved_at <= self._work.now
 
-    def predates_episodes(self, row: PairRow, op: str) -> bool:
-        """Return whether a first copy or a document would rely on a read by a release up to 0.11.0.
-
-        Those releases ignored the labels of a FHIR record's Encounter and Patient.
-        """
-        context = self._work.context
-        if row.pair.kind not in context.normalized_kinds:
+    def predates_upgrade(self, row: PairRow) -> bool:
+        """Return whether an earlier release's reader stored a FHIR record (rule: read-after-upgrade)."""
+        if row.pair.kind not in self._work.context.normalized_kinds:
             return False
-        if op != "create" and context.kind(row.pair.kind).channel != "remd":
-            return False
-        return row.observed_at.get(Side.EMIAS.value, 0.0) < self._episodes_read_since <= self._work.now
+        return row.observed_at.get(Side.EMIAS.value, 0.0) < self._reader_changed_at <= self._work.now
 
     @cached_property
-    def _episodes_read_since(self) -> float:
-        return float(settings.setting(self._work.tx, settings.EPISODES_READ_SINCE) or 0)
+    def _reader_changed_at(self) -> float:
+        return float(settings.setting(self._work.tx, settings.READER_CHANGED_AT) or 0)
 
     @cached_property
     def _results_approved_at(self) -> float:

@@ -381,9 +381,7 @@ async def deliver_as_released(clinic: FhirClinic, env: MemoryEnv, reword=lambda 
     reword(old.doc)
     record = env.context.map_observation(replace(old, version=old.own_version or old.version))
     await env.database.write(lambda tx: ingest_mapped(tx, env.context, [record], purpose=READ))
-    with pytest.MonkeyPatch.context() as patch:
-        patch.setattr("medmost.sync.outbound.deferrals.lacks_order_names", lambda *_: False)
-        await env.engine.deliverers[Side.GOSUSLUGI].run_until_idle(1.0)
+    await env.engine.deliverers[Side.GOSUSLUGI].run_until_idle(1.0)
 
 
 @pytest.mark.parametrize("is_signed", [False, True])

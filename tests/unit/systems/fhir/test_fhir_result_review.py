@@ -45,6 +45,7 @@ from support.fakes.remd import Register
 from support.memory.fhir_clinic import FILE, MAPPINGS, FhirClinic, coded, observation, ref
 from support.memory.fhir_upgrade import AUDIT, read_with_shared_notes, read_without_defects, verify
 from support.memory.results import differences, withdraw_consent
+from support.memory.upgrades import run_step
 
 pytestmark = pytest.mark.slow
 
@@ -52,6 +53,8 @@ SECRET = "ИФА положительный, отправлен на иммун�
 NOTE = {"note": [{"text": SECRET}]}
 LISTED = with_in_person_services(MAPPINGS, ["A26.06.049"])
 HIV = observation("hiv", code={"text": "Антитела к ВИЧ 1/2"}, valueString="обнаружены")
+ORDER = {"resourceType": "ServiceRequest", "id": "q", "code": {"text": "ОАК"}}
+ORDERED = {"basedOn": [ref("ServiceRequest/q")]}
 HIV_SERVICE = coded("A26.06.049.001", "urn:oid:1.2.643.5.1.13.13.11.1070") | {"text": "Скрининг"}
 
 
@@ -83,6 +86,7 @@ async def released(clinic: FhirClinic, folder, register: Register | None = None)
     async def upgrade() -> ResultReview:
         patch.undo()
         app.context.clock.skipped_seconds += 1
+        await run_step(app, "upgrade.episodes")
         await app.database.write(lambda tx: settings.set_setting(tx, result_review.SETTING, "{}"))
         clinic.server.requested_urls.clear()
         return review_of(clinic, app)
@@ -255,6 +259,41 @@ async def test_missing_result_loses_its_note_but_not_its_defect(tmp_path) -> Non
         clinic.server.records["DiagnosticReport"]["shared"] = report
         assert await verify(clinic, app, "result") == 0
         assert (copies(app)["shared"], await causes(app, tmp_path)) == (text, [])
+
+
+@pytest.mark.parametrize("has_order", [False, True])
+@pytest.mark.parametrize("is_document", [False, True])
+async def test_archived_result_loses_its_note_without_a_new_read(tmp_path, is_document, has_order) -> None:
+    clinic = clinic_with("shared", "withheld")
+    if has_order:
+        clinic.put(ORDER, clinic.server.records["DiagnosticReport"]["shared"] | ORDERED)
+    register = Register() if is_document else None
+    async with released(clinic, tmp_path, register) as (app, upgrade):
+        if register:
+            await register_all(app, register, tmp_path)
+        archive(clinic, "shared")
+        await (await upgrade()).run_for_command()
+        await app.engine.deliverers[Side.GOSUSLUGI].run_until_idle(0)
+        if register:
+            await replace_unserved_file(app, register, tmp_path)
+        else:
+            assert SECRET not in copies(app)["shared"]
+
+
+@pytest.mark.parametrize("is_archived", [False, True], ids=["order names HIV", "archived"])
+async def test_queued_correction_waits_only_for_the_name_of_its_order(tmp_path, is_archived: bool) -> None:
+    clinic = laboratory()
+    report = signed_report("Observation/o", conclusion="Норма") | ({} if is_archived else ORDERED)
+    clinic.put(ORDER | {"code": {"text": "ВИЧ"}}, report)
+    async with released(clinic, tmp_path) as (app, upgrade):
+        clinic.put(report | {"conclusion": "Анемия"})
+        await app.engine.poll_once()
+        await upgrade()
+        archive(clinic, *(["r"] if is_archived else []))
+        for _ in range(2):
+            await app.engine.deliverers[Side.GOSUSLUGI].run_until_idle(0)
+            await app.engine.poll_once()
+        assert ("Анемия" in str(copies(app))) is is_archived
 
 
 @pytest.mark.parametrize("failure", ["denied", "disconnected"])
@@ -457,6 +496,7 @@ async def test_waiting_documents_are_checked_before_they_are_sent(tmp_path, is_s
         review = await upgrade()
         if is_signed:
             await deliver(app)  # the review has not reached them
+            await deliver(app)  # rule: read-after-upgrade
             await register.work()
             assert len(register.latest()) == 1
         await review.run_for_command()
@@ -465,6 +505,7 @@ async def test_waiting_documents_are_checked_before_they_are_sent(tmp_path, is_s
         unsigned = [document.contents.file.decode() for document in await waiting(app)]
         assert sorted(SECRET in file for file in unsigned) == ([False] if is_signed else [False, False, True])
         await sign_all(app, tmp_path)
+        await deliver(app)  # the review has not read the result without a note
         await register.work()
         files = [file.decode() for file in register.latest().values()]
         assert (sorted(SECRET in file for file in files), "ВИЧ" in str(files)) == (

@@ -66,7 +66,6 @@ async def test_signed_document_is_checked_without_another_signature(tmp_path, no
         read_without_defects(patch)
         patch.delitem(origins._LINKS, "encounter")
         patch.setattr(normalize, "order_titles", lambda _: {})
-        patch.setattr("medmost.sync.outbound.deferrals.lacks_order_names", lambda *_: False)
         async with signing(clinic, register, tmp_path) as app:
             (document,) = await waiting(app)
             await sign(app, document, await signature(tmp_path, document.contents.file))

@@ -179,7 +179,7 @@ async def test_check_reports_entries_that_have_no_effect_or_replace_an_official_
         NSI + "11.9999": {"x": "1"},
     }
     async with clinic(tmp_path) as env:
-        findings = await _check_own_codes(configured(env, tmp_path, {CLINIC: tables}))
+        (finding,) = await _check_own_codes(configured(env, tmp_path, {CLINIC: tables}))
     expected = (
         "«RBC»: the dictionary has no code 999",
         "«PLT»: the official code is not filled in",
@@ -187,8 +187,8 @@ async def test_check_reports_entries_that_have_no_effect_or_replace_an_official_
         "«г/л»: the key is itself the official name of code 60",
         "«x»: the dictionary is not loaded",
     )
-    for finding, text in zip(findings, expected, strict=True):
-        assert (finding.severity, text in str(finding)) == ("warning", True)
+    for line, text in zip(finding.en.splitlines(), expected, strict=True):
+        assert (finding.severity, text in line) == ("warning", True)
 
 
 @pytest.mark.parametrize(

@@ -16,10 +16,12 @@ Opener = Callable[[], IO[bytes]]
 """A function that opens the file at its start."""
 
 _DELIMITERS: Final = (";", ",", "\t", "|")
-_ENCODINGS: Final = (
+_ENCODINGS: Final = {
     "ascii", "utf-8", "utf-8-sig", "utf-16", "utf-16-le", "utf-16-be", "utf-32",
     "cp1251", "cp866", "mac-cyrillic",
-)  # fmt: skip
+}  # fmt: skip
+_ONE_CASE: Final = re.compile(rb"[ \x80-\x9f\xf0\xfc]*|[ \xb8\xb9\xe0-\xff]*")
+"""DOS's capitals or Windows' small letters. Mac shares both, and chardet would misread their «Ё» and «№»."""
 _NON_ASCII_WORD: Final = re.compile(rb"[\x80-\xff]+")
 _CONTROL: Final = re.compile(r"[\x00-\x08\x0b\x0e-\x1f]")
 _CONTROL_BYTE: Final = re.compile(_CONTROL.pattern.encode())
@@ -50,7 +52,9 @@ def _encoding(open_file: Opener) -> str:
     """Detect the encoding. Raise `TableError` if the file is binary."""
     import chardet  # slow to import
 
-    detected = chardet.detect(_sample(open_file), include_encodings=_ENCODINGS, no_match_encoding="cp1251")
+    sample = _sample(open_file)
+    encodings = _ENCODINGS - {"mac-cyrillic"} if _ONE_CASE.fullmatch(sample) else _ENCODINGS
+    detected = chardet.detect(sample, include_encodings=encodings, no_match_encoding="cp1251")
     if (encoding := detected["encoding"]) is None:
         raise no_table()
     return encoding

@@ -184,3 +184,11 @@ def test_consent_that_was_garbled_before_it_was_saved_is_rejected_with_the_cause
 )
 def test_ordinary_consent_is_not_garbled(text: str) -> None:
     assert is_consent({"text": text})
+
+
+@pytest.mark.parametrize("encoding", CODE_PAGES)
+@pytest.mark.parametrize("text", ["ПОЛИКЛИНИКА № 17", "БЛАНК №5", "СЕМЁНОВ ПЁТР", "ПРИЁМ ВРАЧА"])
+@pytest.mark.parametrize("case", [str.upper, str.lower])
+def test_table_in_one_case_keeps_its_number_sign_and_yo(encoding: str, text: str, case) -> None:
+    table = case(f"{TITLES}4;{text}\n")
+    assert decoded(table.encode(encoding)) == table

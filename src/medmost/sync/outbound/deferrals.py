@@ -180,11 +180,17 @@ def _is_signed(claim: Claim) -> bool:
 
 
 def _read_source_again(claim: Claim) -> None:
-    """End the delivery, which is planned again when the clinic's record has been read."""
+    """Discard the clinic's values. The delivery is planned again when they have been read."""
     state = claim.row.pair.emias
     state.doc = state.current = None
     claim.work.context.schema_watch.to_read.add(Side.EMIAS)
-    claim.finish()
+    # An operator has released this delivery from a safety stop, which would hold a new one.
+    if claim.delivery.let_through:
+        claim.work.dirty.add(claim.row.pair.id)
+        claim.work.request_read(claim.row.pair.kind, Side.EMIAS, state.ref or "")
+        claim.postpone(FIRST_POLL_RETRY_SECONDS, WaitReason.UNVERIFIED)
+    else:
+        claim.finish()
 
 
 def wait_for_policy(work: WorkingSet, row: PairRow, side: Side, plan: Plan) -> str | None:

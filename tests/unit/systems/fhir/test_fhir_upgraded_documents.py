@@ -83,6 +83,34 @@ async def test_signed_document_is_checked_without_another_signature(tmp_path, no
             assert [*register.latest().values()] == ([] if is_withheld else [document.contents.file])
 
 
+@pytest.mark.parametrize("label", ["N", "V"])
+async def test_read_after_the_upgrade_keeps_a_release_from_a_safety_stop(tmp_path, label) -> None:
+    clinic = laboratory(BLOOD)
+    clinic.put(
+        {
+            "resourceType": "Encounter",
+            "id": "e",
+            "meta": {"security": [{"system": CONFIDENTIALITY, "code": label}]},
+        },
+        signed_report("Observation/o", encounter=ref("Encounter/e")),
+    )
+    with pytest.MonkeyPatch.context() as patch:
+        patch.delitem(origins._LINKS, "encounter")
+        async with signing(clinic, Register(), tmp_path) as app:
+            patch.undo()
+            app.context.clock.skipped_seconds += 1
+            await run_step(app, "upgrade.episodes")
+            await app.database.write(
+                lambda tx: tx.execute("UPDATE delivery SET let_through = ' 1', state = 'due', not_before = 0")
+            )
+            for _ in range(3):
+                await deliver(app)
+                app.context.clock.skipped_seconds += 20
+            query = "SELECT let_through, reason FROM delivery"
+            deliveries = await app.database.read(lambda tx: list(map(tuple, tx.execute(query))))
+            assert deliveries == ([(" 1", "signature")] if label == "N" else [])
+
+
 @pytest.mark.parametrize("state", [DocumentState.SIGNED, DocumentState.SENT])
 @pytest.mark.parametrize("is_upgrade", [True, False])
 async def test_only_a_new_warning_replaces_a_signed_document(tmp_path, state, is_upgrade) -> None:

@@ -34,11 +34,16 @@ _FILLERS = frozenset(
 _SYNONYMS = {"haemophilus influenzae": "гемофильная", "covid-19": "коронавирусная sars-cov-2"}
 
 
+def is_void(doc: Doc) -> bool:
+    """Return whether an Immunization is no valid dose, or only states "no known immunizations"."""
+    is_placeholder = any("absent-unknown" in system for system, _ in codes(element(doc, "vaccineCode")))
+    is_invalid = doc.get("status") in ("not-done", "entered-in-error") or doc.get("isSubpotent") is True
+    return is_invalid or is_placeholder
+
+
 def immunization(record: Normalized, graph: Graph) -> None:
     doc = record.doc = graph.terms.named(record.doc)
-    is_placeholder = any("absent-unknown" in system for system, _ in codes(element(doc, "vaccineCode")))
-    is_void = doc.get("status") in ("not-done", "entered-in-error") or doc.get("isSubpotent") is True
-    if is_void or is_placeholder:  # "no known immunizations"
+    if is_void(doc):
         record.withdrawn = True
         return
     if doc.get("status") != "completed":

@@ -63,7 +63,7 @@ def descendants(value: Any, path: str = "") -> Iterator[tuple[str, Doc]]:
     if isinstance(value, dict):
         yield path, value
         for name, member in list(value.items()):
-            if isinstance(member, dict | list):
+            if isinstance(member, (dict, list)):  # a union would be built for every member
                 yield from descendants(member, f"{path}.{name}" if path else name)
     elif isinstance(value, list):
         for index, member in enumerate(value):

@@ -20,6 +20,7 @@ Kind = Annotated[str | None, typer.Option("--kind", help="only this data type")]
 KindArgument = Annotated[str, typer.Argument(help="data type, such as policy")]
 Clinic = Annotated[str | None, typer.Option("--clinic", help="only the clinic with this OID")]
 Older = Annotated[float | None, typer.Option("--older", min=0, help="only items older than this many hours")]
+Limit = Annotated[int | None, typer.Option("--limit", min=1, help="maximum number of results")]
 Values = Annotated[bool, typer.Option("--values", help="show values (personal data!)")]
 Proposals = Annotated[
     list[str] | None,

@@ -24,7 +24,7 @@ from medmost.features.citizens.links.schemas import (
 )
 from medmost.terminal.execute import exit_for_error, fetch, finish, perform, run_and_confirm, run_and_print
 from medmost.terminal.formatting import table, translate
-from medmost.terminal.options import Config, Json, Since, Until, days, pair_id
+from medmost.terminal.options import Config, Json, Limit, Since, Until, days, pair_id
 from medmost.terminal.output import err, lang, localized, out
 from medmost.terminal.progress import show_progress
 from medmost.translation import Message
@@ -104,11 +104,12 @@ def list_(
     ] = None,
     since: Since = None,
     until: Until = None,
+    limit: Limit = None,
     values: Values = False,
     json: Json = False,
 ) -> None:
     """List links."""
-    query = ListLinks(values=values, state=state, clinic=clinic, **days(since, until))
+    query = ListLinks(limit=limit, values=values, state=state, clinic=clinic, **days(since, until))
     if patient:
         consents = fetch(config, FindLinks(patient))
         query.patient = consents[0].id if consents else 0

@@ -13,7 +13,7 @@ from medmost.features.records.failed_deliveries.schemas import (
 from medmost.i18n.formatting import delivery_reason
 from medmost.terminal.execute import ask_in_terminal, run_and_confirm, run_and_print
 from medmost.terminal.formatting import at, display_name, table, translate
-from medmost.terminal.options import Clinic, Config, Json, Kind, Older, Values
+from medmost.terminal.options import Clinic, Config, Json, Kind, Limit, Older, Values
 from medmost.terminal.output import lang, localized, out
 from medmost.translation import gettext as _
 
@@ -51,13 +51,14 @@ def failed_list(
     kind: Kind = None,
     clinic: Clinic = None,
     older: Older = None,
+    limit: Limit = None,
     values: Values = False,
 ) -> None:
     """List the changes that were not delivered within 72 hours.
 
     Exit with 0 even if there are some.
     """
-    request = ListFailedDeliveries(kind=kind, clinic=clinic, older=older, values=values)
+    request = ListFailedDeliveries(kind=kind, clinic=clinic, older=older, limit=limit, values=values)
     run_and_print(config, request, json, at_terminal=print_failed_deliveries)
 
 

@@ -32,6 +32,7 @@ from medmost.store.database import Database, Work
 from medmost.store.history import channel_successes, streaks
 from medmost.store.records import refs
 from medmost.store.records.pairs import PairRow
+from medmost.store.repeated_reads import sharing_reads
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.replan import identifying_fields
@@ -338,7 +339,7 @@ class FerEndpoint:
         except Fatal:
             await self._count_failure(call, calls.CallOutcome.TOO_MANY_ATTEMPTS)
             raise _Reject("too_many_attempts") from None
-        row = await self._read(request, call, lambda tx: self._directory.patient(tx, identity))
+        row = await self._read(request, call, lambda tx: self._directory.patient(sharing_reads(tx), identity))
         if self._forward is not None:
             if row is None or not stage.writes(row.bucket):
                 raise _Forward

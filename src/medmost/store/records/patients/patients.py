@@ -46,10 +46,8 @@ def group(tx: Transaction, patient: bytes) -> frozenset[bytes]:
         "SELECT patient_index FROM former_patient WHERE pair IN (SELECT id FROM member) UNION "
         "SELECT patient_index FROM pair WHERE id IN (SELECT id FROM member) AND patient_index IS NOT NULL"
     )
-    numbers = {row[0] for row in tx.execute(query, (representative, representative))}
-    return frozenset(
-        {patient} | {number for number in numbers if _policies_with_number(tx, number) == policies}
-    )
+    others = {row[0] for row in tx.execute(query, (representative, representative))} - {patient}
+    return frozenset({patient} | {other for other in others if _policies_with_number(tx, other) == policies})
 
 
 def with_relations(tx: Transaction, numbers: Iterable[bytes]) -> set[bytes]:

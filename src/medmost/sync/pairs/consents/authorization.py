@@ -73,10 +73,14 @@ def visibility_of(
     work: WorkingSet, row: PairRow, *, requested: bool = False, viewer: Person | None = None
 ) -> Visibility:
     """Return what the citizen should see of a personal record. See `authorize` for the options."""
-    pair = row.pair
+    consent = consent_of(work, row.patient_index, row.pair, requested=requested, viewer=viewer)
+    return visibility_under(work, row.pair, consent)
+
+
+def visibility_under(work: WorkingSet, pair: Pair, consent: Consent) -> Visibility:
+    """Return `visibility_of` for a caller that has already called `consent_of`."""
     context = work.context
     is_old = pair.kind in context.horizons and context.is_past(pair.kind, pair.emias.current or {}, work.now)
-    consent = consent_of(work, row.patient_index, pair, requested=requested, viewer=viewer)
     return visibility(pair, context.declared_kind(pair.kind), consent, beyond_horizon=is_old)
 
 

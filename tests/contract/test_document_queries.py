@@ -73,6 +73,13 @@ async def test_listing_continues_after_a_page_without_a_match(env):
     assert [document.uid for document in page] == ["correction"]
 
 
+@pytest.mark.parametrize("max_joined_pairs", [-1, documents.MAX_JOINED_PAIRS])
+async def test_withheld_documents_are_counted_in_pages_or_with_a_join(env, monkeypatch, max_joined_pairs):
+    monkeypatch.setattr(documents, "COUNT_PAGE_SIZE", 1)
+    monkeypatch.setattr(documents, "MAX_JOINED_PAIRS", max_joined_pairs)
+    assert await env.database.read(documents.count_withheld) == 2
+
+
 async def test_only_a_large_server_estimates_the_withheld_documents(env, monkeypatch):
     monkeypatch.setattr(documents, "COUNT_PAGE_SIZE", 1)
     monkeypatch.setattr(estimates, "SAMPLE_PAIRS", 3)

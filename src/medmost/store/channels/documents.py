@@ -20,6 +20,8 @@ OVERDUE_AFTER_SECONDS = 86_400
 TABLE = "document"
 MAX_COUNTED_DOCUMENTS = 50_000
 """With more registered documents than this, PostgreSQL estimates how many are withheld."""
+MAX_JOINED_PAIRS = 500_000
+"""Up to this many pairs without consent, reading their index is cheaper than a lookup for each document."""
 COUNT_PAGE_SIZE = 1000
 
 
@@ -356,6 +358,13 @@ def count_unsigned(tx: Transaction) -> int:
 
 def count_withheld(tx: Transaction) -> int:
     """Return the number of registered documents whose patients have withdrawn consent."""
+    by_kind = counts.by_kind(tx, "pair")
+    if sum(states.get(PairState.NO_CONSENT, 0) for states in by_kind.values()) <= MAX_JOINED_PAIRS:
+        query = (
+            "SELECT COUNT(*) FROM document WHERE state = 'registered' AND EXISTS (SELECT 1 FROM pair "
+            "WHERE pair.id = document.pair AND pair.state = 'no_consent' AND pair.kind IN (?…))"
+        )
+        return sum(number for (number,) in query_in(tx, query, (), sorted(by_kind)))
     query = (
         f"SELECT id, {_PAIR_STATE} FROM document WHERE state = 'registered' AND id > ? ORDER BY id LIMIT ?"
     )

@@ -12,6 +12,7 @@ from medmost.store.database import Database
 from medmost.store.history import events, incidents, stale_lists
 from medmost.store.history.stale_lists import ROWS_SKIPPED, UNVERIFIED, StaleList
 from medmost.store.records.reads.passes import load_passes
+from medmost.store.repeated_reads import sharing_reads
 from medmost.store.transaction import Transaction
 from medmost.sync.inbound.skipped_entries import has_skipped
 from medmost.sync.pairs.context import Context
@@ -37,7 +38,7 @@ class AgeMonitor:
 
     def ages(self, tx: Transaction) -> list[Age]:
         windows = self._context.limits.windows.get(SIDE, ())
-        return promises.ages(tx, self._promises, self._context.clock.now(), windows)
+        return promises.ages(sharing_reads(tx), self._promises, self._context.clock.now(), windows)
 
     async def check(self) -> bool:
         """Raise or end each kind's alert, and return whether anything has changed."""

@@ -26,6 +26,7 @@ from medmost.sync.pairs.working_set import WorkingSet
 
 FIRST_POLL_RETRY_SECONDS = 30.0  # seconds; completing the first polling cycle ends the wait early
 STAGE_RETRY_SECONDS = 60.0
+CARD_WAIT_SECONDS = 3600.0
 CONSENT_RETRY_SECONDS = 3600.0  # a new consent, or a restart with the recipient, ends the wait earlier
 
 
@@ -126,7 +127,9 @@ def _awaits_erased_card(claim: Claim) -> bool:
     work, row = claim.work, claim.row
     if row.pair.result.erased_set is None or current_card(work.tx, work.context, row.patient_index):
         return False
-    return bool(pending_reads.next_batch(work.tx, Side.EMIAS.value, [POLICY]))
+    # If the card's read keeps failing, the document is rejected for its lack, which opens a task.
+    is_recent = work.now - claim.delivery.first_at < CARD_WAIT_SECONDS
+    return is_recent and bool(pending_reads.next_batch(work.tx, Side.EMIAS.value, [POLICY]))
 
 
 def _is_deleted_result(claim: Claim) -> bool:

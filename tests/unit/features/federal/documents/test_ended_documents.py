@@ -277,16 +277,20 @@ async def test_new_link_of_an_erased_patient_is_confirmed_with_its_card(site, mo
     assert await site.env.database.read(lambda tx: pairs.latest_ids(tx, "policy", 5))
 
 
-async def test_next_version_waits_for_the_card_of_a_new_link(site):
+@pytest.mark.parametrize("is_card_read", [True, False])
+async def test_next_version_waits_an_hour_for_the_card_of_a_new_link(site, is_card_read):
     await site.erase()
     await site.link(waits=False)
     await site.env.engine.pollers[Side.EMIAS].read_records([("result", site.ref)])
-    while await site.env.engine.deliverers[Side.GOSUSLUGI]._run_once():
-        pass
-    assert await site.tasks() == []
-    await site.wait(31)
-    await site.sign()
-    assert (site.versions(), await site.tasks()) == ([[1, 2]], [])
+    for seconds, tasks in [(0, []), *([] if is_card_read else [(3500, []), (200, ["refused"])])]:
+        site.env.context.clock.at += seconds
+        while await site.env.engine.deliverers[Side.GOSUSLUGI]._run_once():
+            pass
+        assert await site.tasks() == tasks
+    if is_card_read:
+        await site.wait(31)
+        await site.sign()
+        assert (site.versions(), await site.tasks()) == ([[1, 2]], [])
 
 
 @pytest.mark.parametrize("is_before", [False, True])

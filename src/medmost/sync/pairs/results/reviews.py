@@ -169,7 +169,7 @@ def _update_kept_copy(context: Context, pair: Pair, case: Case | None) -> None:
     if source.restricted:
         return
     is_doubted = is_restricted(pair) and pair.gosuslugi.presence == Presence.HERE and not pair.closed
-    is_undecided = case.state in UNDECIDED if case else not (part.review and not part.review.is_released)
+    is_undecided = (not case or case.state in UNDECIDED) and (not part.review or part.review.is_released)
     summary = summary_of(kind, source)
     if (
         is_doubted

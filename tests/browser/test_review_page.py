@@ -45,6 +45,7 @@ async def test_operator_releases_a_footer_and_withholds_a_finding(
 
     await expect(page.locator("[data-sentence] code")).to_have_text(f'standard_sentences = ["{FOOTER}"]')
     await page.get_by_role("button", name="Release these results").click()
+    await expect(page.get_by_role("dialog").get_by_role("listitem").get_by_text("Норма.")).to_be_visible()
     await page.get_by_role("dialog").get_by_role("button", name="Release these results").click()
     await expect(page.locator("[data-review] td mark")).to_have_text(["<b>ВИЧ обнаружен</b>"])
     await page.get_by_role("button", name="Withhold").click()

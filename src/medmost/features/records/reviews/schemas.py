@@ -18,14 +18,6 @@ class ReviewedField(Struct):
     lines: list[tuple[str, bool]]
 
 
-class SoleSentence(Struct):
-    """The sentence that is a record's only doubt. Records of one `group` can be released together."""
-
-    group: str
-    text: str
-    passage: str  # the sentence and the rest of its text
-
-
 class ReviewedRecord(Struct, kw_only=True):
     """A complete record with the causes of its review.
 
@@ -33,6 +25,8 @@ class ReviewedRecord(Struct, kw_only=True):
         version: A keyed hash of what is shown here. A decision must quote it.
         reference: The record's name in the journal, whose readers must not learn which record it is.
         doubts: The cause and the subject of each.
+        sentence: The sentence that is the only cause, as a keyed hash and as a text.
+        words: What the record states besides numbers. A release of several records shows these.
     """
 
     pair: int
@@ -42,7 +36,8 @@ class ReviewedRecord(Struct, kw_only=True):
     is_shown: bool
     fields: list[ReviewedField]
     doubts: list[tuple[str, str]]
-    sentence: SoleSentence | None
+    sentence: tuple[str, str] | None
+    words: list[str]
     decided_by: str
     decided_at: float | None
 

@@ -5,7 +5,9 @@ from typing import Any, Final
 from medmost.app import App
 from medmost.domain.errors import Fatal
 from medmost.domain.reads.read_purposes import READ
+from medmost.domain.record import Fields
 from medmost.domain.results.hiv_names import names_hiv
+from medmost.domain.results.marks import ROWS, TITLE
 from medmost.domain.states import View
 from medmost.domain.visibility import is_on_display
 from medmost.features.common.service import append_journal_entry, coded_value_labels, deliver, field_titles
@@ -17,9 +19,8 @@ from medmost.features.records.reviews.schemas import (
     ReviewedRecord,
     ReviewList,
     ReviewPage,
-    SoleSentence,
 )
-from medmost.mapping.restrictions import texts_of
+from medmost.mapping.restrictions import sentences_in
 from medmost.operations.effects import Effect, Loss, Unconfirmed
 from medmost.operations.viewer import disclose
 from medmost.store.records.indexes import reviews
@@ -69,14 +70,11 @@ def _reference(app: App, row: PairRow) -> str:
     return app.context.cipher.tag("reviewed record", str(row.pair.id))
 
 
-def _sole_sentence(app: App, case: Case) -> SoleSentence | None:
+def _sole_sentence(app: App, case: Case) -> tuple[str, str] | None:
     if case.state not in UNDECIDED or len(case.open_doubts) != 1 or not case.open_doubts[0].is_sentence:
         return None
-    sentence = case.open_doubts[0].subject
-    # A test's name and its outcome can be two sentences, so results share one only with all that follows it.
-    texts = [" ".join(str(text or "").split()) for text in texts_of(case.fields)]
-    passage = " ".join(text[text.index(sentence) :] for text in texts if sentence in text) or sentence
-    return SoleSentence(sentence_id(app.context, case.clinic, passage), sentence, passage)
+    text = case.open_doubts[0].subject
+    return sentence_id(app.context, case.clinic, text), text
 
 
 def _describe(app: App, row: PairRow, case: Case) -> ReviewedRecord:
@@ -95,9 +93,19 @@ def _describe(app: App, row: PairRow, case: Case) -> ReviewedRecord:
         fields=fields,
         doubts=[(doubt.cause, doubt.subject) for doubt in dict.fromkeys((*case.open_doubts, *case.doubts))],
         sentence=_sole_sentence(app, case),
+        words=_words(case.fields),
         decided_by=case.review.by if case.review else "",
         decided_at=case.review.at if case.review else None,
     )
+
+
+def _words(fields: Fields) -> list[str]:
+    """Return a result's title, sentences and rows. Any of them can be the outcome of the mentioned test."""
+    rows = fields.get(ROWS) or ()
+    sentences = sentences_in(fields | {ROWS: [{"name": row.get("name")} for row in rows]})
+    values = [(row.get("name"), str(row.get("value") or "")) for row in rows]
+    lines = [f"{name}: {value}" if value.strip("0123456789.,") else name for name, value in values]
+    return list(filter(None, [fields.get(TITLE), *sentences, *lines]))
 
 
 def _lines(value: Any, labels: dict[str, str]) -> list[str]:
@@ -121,7 +129,7 @@ def _shown_cases(work: WorkingSet, app: App, request: DecideReview) -> list[tupl
 
 def _effect(app: App, request: DecideReview, cases: list[tuple[PairRow, Case]]) -> Effect:
     sentences = [_sole_sentence(app, case) for __, case in cases]
-    is_shared = all(sentences) and len({found.group for found in sentences if found}) == 1
+    is_shared = all(sentences) and len({found[0] for found in sentences if found}) == 1
     if len(cases) > 1 and not (is_shared and request.act == "release"):
         message = _("only results whose sole doubt is one shared sentence can be released together")
         raise Fatal("MM-TASK-INPUT", message)

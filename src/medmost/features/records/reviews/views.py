@@ -41,7 +41,7 @@ async def _reviews_page(
     by_sentence: dict[str, list[ReviewedRecord]] = {}
     for record in page.records:
         if record.sentence:
-            by_sentence.setdefault(record.sentence.group, []).append(record)
+            by_sentence.setdefault(record.sentence[0], []).append(record)
     groups = [group for group in by_sentence.values() if len(group) > 1]
     decisions = [
         *(DecideReview([record.version], act) for record in page.records for act in ("release", "withhold")),

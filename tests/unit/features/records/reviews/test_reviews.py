@@ -304,19 +304,50 @@ async def test_only_one_shared_sentence_is_released_together(tmp_path) -> None:
         assert {"c", "later"} < set(await reviewer.records())
 
 
-@pytest.mark.parametrize("separator", [" ", "\n", " Метод ИФА. "])
-async def test_sentence_is_not_shared_if_another_outcome_follows_it(tmp_path, separator) -> None:
+@pytest.mark.parametrize(
+    ("conclusion", "row", "outcome"),
+    [
+        ("Исследование на ВИЧ. Обнаружено.", {}, "Обнаружено."),
+        ("ИФА: положительный.\nТест-система «КомбиБест ВИЧ-1,2».", {}, "ИФА: положительный."),
+        (FOOTER, {"valueString": "+++"}, "p24: +++"),
+        (None, {"valueString": "положительный", "method": {"text": "HIV Combo"}}, "p24: положительный"),
+        (FOOTER, {"valueQuantity": {"value": 12.5}}, "p24"),
+    ],
+)
+async def test_release_of_a_group_shows_each_outcome(tmp_path, conclusion, row, outcome) -> None:
     clinic = laboratory()
-    for name, outcome in (("a", "Не обнаружено."), ("b", "Не обнаружено."), ("positive", "Обнаружено.")):
-        put(clinic, name, f"Исследование на ВИЧ.{separator}{outcome}")
+    plain = {name: value for name, value in hemoglobin(141).items() if not name.startswith(("value", "ref"))}
+    put(clinic, "a", conclusion, row and plain | {"code": {"text": "p24"}} | row)
     async with clinic.synchronized(tmp_path) as env:
+        record = (await Reviewer(env, tmp_path).records())["a"]
+        assert record.sentence is not None
+        assert outcome in record.words
+        assert not re.search(r"141|12\.5", " ".join(record.words))
+
+
+@pytest.mark.parametrize("cause", ["mention", "order"])
+async def test_withheld_file_stays_unserved_when_its_doubt_disappears(tmp_path, cause) -> None:
+    register, clinic, outcome = Register(), laboratory(), "Результат ИФА положительный."
+    clinic.put(HIV_ORDER)
+    put(
+        clinic,
+        "a",
+        *([outcome] if cause == "order" else [f"{outcome} {FINDING}"]),
+        **(ORDERED if cause == "order" else {}),
+    )
+    async with clinic.synchronized(tmp_path, to_remd(register, tmp_path), channels=CHANNELS) as env:
         reviewer = Reviewer(env, tmp_path)
-        records = await reviewer.records()
-        assert records["a"].sentence == records["b"].sentence
-        assert records["a"].sentence.passage.endswith(". Не обнаружено.")
-        with pytest.raises(Fatal, match="MM-TASK-INPUT"):
-            await reviewer.decide("release", "a", "positive")
-        assert copies(env) == set()
+        await reviewer.decide("release", "a")
+        await sign_all(env, tmp_path)
+        await register.work()
+        shown = await served(env, register)
+        await reviewer.decide("withhold", "a", state="released")
+        withheld = await served(env, register)
+        put(clinic, "a", outcome, hemoglobin(141))
+        for _ in range(2):
+            await reviewer.settle()
+        assert await served(env, register) == withheld != shown
+        assert "not_withdrawn" in [task.cause for task in await reviewer.run(ListTasks())]
 
 
 async def test_task_names_the_doubt_and_needs_a_consent(tmp_path) -> None:

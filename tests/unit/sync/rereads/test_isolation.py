@@ -93,7 +93,10 @@ class World:
         return (await self.env.states("result")).get("level", 0)
 
     async def in_tasks(self):
-        query = "SELECT COUNT(DISTINCT pair) FROM pair_cause WHERE kind = 'result'"
+        query = (
+            "SELECT COUNT(*) FROM (SELECT pair FROM pair_cause WHERE kind = 'result' "
+            "UNION SELECT pair FROM record_review WHERE state IN ('open', 'shown'))"
+        )
         return await self.env.database.read(lambda tx: tx.execute(query).fetchone()[0])
 
 
@@ -239,7 +242,8 @@ async def test_failure_of_all_records_deletes_nothing(tmp_path, target, status):
         assert world.shown() == {0: "1", 1: "1", 2: "1"}
         if status in (500, INVALID) and (target, status) != ("card", INVALID):
             assert not is_complete
-        assert await world.in_tasks() == (3 if is_complete else 0)
+        is_refused_order = (target, status) == ("ServiceRequest", 403)  # rule: doubts-keep-copies
+        assert await world.in_tasks() == (3 if is_complete and not is_refused_order else 0)
 
 
 @pytest.mark.slow

@@ -20,7 +20,7 @@ _ENCODINGS: Final = {
     "ascii", "utf-8", "utf-8-sig", "utf-16", "utf-16-le", "utf-16-be", "utf-32",
     "cp1251", "cp866", "mac-cyrillic",
 }  # fmt: skip
-_ONE_CASE: Final = re.compile(rb"[ \x80-\x9f\xf0\xfc]*|[ \xb8\xb9\xe0-\xff]*")
+_ONE_CASE: Final = re.compile(rb"[ \x80-\x9f\xf0\xf8\xfc\xff]*|[ \xa0-\xbf\xe0-\xff]*")
 """DOS's capitals or Windows' small letters. Mac shares both, and chardet would misread their «Ё» and «№»."""
 _NON_ASCII_WORD: Final = re.compile(rb"[\x80-\xff]+")
 _CONTROL: Final = re.compile(r"[\x00-\x08\x0b\x0e-\x1f]")

@@ -192,3 +192,10 @@ def test_ordinary_consent_is_not_garbled(text: str) -> None:
 def test_table_in_one_case_keeps_its_number_sign_and_yo(encoding: str, text: str, case) -> None:
     table = case(f"{TITLES}4;{text}\n")
     assert decoded(table.encode(encoding)) == table
+
+
+@pytest.mark.parametrize("encoding", ["cp1251", "cp866"])
+@pytest.mark.parametrize("case", [str.upper, str.lower])
+def test_table_in_one_case_keeps_its_degree_sign_and_no_break_space(encoding: str, case) -> None:
+    table = case(f"{TITLES}4;Бланк\xa0№5\n5;При 37 °C\n")
+    assert decoded(table.encode(encoding)) == table

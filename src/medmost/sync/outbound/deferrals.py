@@ -103,7 +103,8 @@ def _defers_for_read(claim: Claim, op: str, polls: FirstPolls) -> bool:
     # An earlier release's reader may have missed a label or an order's name (rule: read-after-upgrade).
     is_old_read = polls.predates_upgrade(claim.row) and _may_disclose(claim, op)
     # The stored values stay during this read, because its new wording would need another signature.
-    if is_old_read and _is_signed(claim):
+    # They also show whether a change that an operator has released from a safety stop is still the same.
+    if is_old_read and (_is_signed(claim) or claim.delivery.let_through):
         claim.work.request_read(claim.row.pair.kind, Side.EMIAS, claim.row.pair.emias.ref or "")
         claim.postpone(STAGE_RETRY_SECONDS, WaitReason.REVIEW)
         return True
@@ -183,17 +184,11 @@ def _is_signed(claim: Claim) -> bool:
 
 
 def _read_source_again(claim: Claim) -> None:
-    """Discard the clinic's values. The delivery is planned again when they have been read."""
+    """End the delivery, which is planned again when the clinic's record has been read."""
     state = claim.row.pair.emias
     state.doc = state.current = None
     claim.work.context.schema_watch.to_read.add(Side.EMIAS)
-    # An operator has released this delivery from a safety stop, which would hold a new one.
-    if claim.delivery.let_through:
-        claim.work.dirty.add(claim.row.pair.id)
-        claim.work.request_read(claim.row.pair.kind, Side.EMIAS, state.ref or "")
-        claim.postpone(FIRST_POLL_RETRY_SECONDS, WaitReason.UNVERIFIED)
-    else:
-        claim.finish()
+    claim.finish()
 
 
 def wait_for_policy(work: WorkingSet, row: PairRow, side: Side, plan: Plan) -> str | None:

@@ -105,10 +105,11 @@ async def test_read_after_the_upgrade_keeps_a_release_from_a_safety_stop(tmp_pat
             )
             for _ in range(3):
                 await deliver(app)
-                app.context.clock.skipped_seconds += 20
             query = "SELECT let_through, reason FROM delivery"
             deliveries = await app.database.read(lambda tx: list(map(tuple, tx.execute(query))))
-            assert deliveries == ([(" 1", "signature")] if label == "N" else [])
+            assert deliveries == [(" 1", "signature" if label == "N" else "review")]
+            await verify(clinic, app, "result")
+            assert len(await waiting(app)) == (label == "N")
 
 
 @pytest.mark.parametrize("state", [DocumentState.SIGNED, DocumentState.SENT])

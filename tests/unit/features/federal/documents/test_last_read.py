@@ -6,8 +6,10 @@ import pytest
 
 from medmost.domain.errors import Transient
 from medmost.domain.record import Side
+from medmost.domain.safety_stops import ChangeType
 from medmost.features.daily_work.tasks import grouping
 from medmost.features.federal.documents.channel import RemdChannel
+from medmost.store.controls import held_changes, safety_stops
 from medmost.sync.inbound import last_reads
 from medmost.translation import verbatim
 from support.documents import clinic as remd
@@ -233,3 +235,29 @@ async def test_doctor_who_has_left_is_not_asked_to_cancel_a_deleted_report(tmp_p
         clinic.server.remove("DiagnosticReport", report["id"])
         await remd.deliver(env)
         assert len(await remd.waiting(env)) == (0 if has_left else 1)
+
+
+@pytest.mark.parametrize("is_changed", [False, True])
+async def test_change_that_the_last_read_finds_stays_behind_a_safety_stop(site, tmp_path, is_changed):
+    def hold(tx):
+        safety_stops.hold(tx, "MM-BRAKE-CHANGES", system="emias", kind="result", at=1.0)
+        safety_stops.set_scope(tx, safety_stops.active(tx)[0], ChangeType.CHANGES, [], "")
+
+    def release(tx):
+        ids = [f"{pair}.{side}" for pair, side in tx.execute("SELECT pair, side FROM delivery").fetchall()]
+        assert held_changes.let_through(tx, safety_stops.active(tx)[0], ids, deletes=False) == 1
+
+    env, register = site
+    (result,) = env.emias.refs("result")
+    await sign_without_a_poll(env, register, tmp_path)
+    await env.database.write(hold)
+    env.emias.edit("result", result, conclusion="Разрешено")
+    await remd.deliver(env)
+    assert await remd.waiting(env) == []
+    await env.database.write(release)
+    await remd.deliver(env)
+    if is_changed:
+        env.emias.edit("result", result, conclusion="Не просмотрено")
+    await sign_without_a_poll(env, register, tmp_path)
+    assert await remd.waiting(env) == []  # no doctor is asked to sign what the stop holds
+    assert len(register.registered) == (1 if is_changed else 2)

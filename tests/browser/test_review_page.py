@@ -31,7 +31,12 @@ async def test_operator_releases_a_footer_and_withholds_a_finding(
     backend.emias.put("policy", policy(0))
     await backend.synchronize()
     await backend.link(number)
-    for name, text in {"a": FOOTER, "b": f"Норма.\n{FOOTER}", "c": "<b>ВИЧ обнаружен</b>"}.items():
+    long_text = " ".join(f"Замечание {number}." for number in range(60))  # the dialog must scroll
+    for name, text in {
+        "a": FOOTER,
+        "b": f"Норма. {long_text}\n{FOOTER}",
+        "c": "<b>ВИЧ обнаружен</b>",
+    }.items():
         backend.emias.put("result", result(number, name, conclusion=text), name)
     await backend.synchronize()
     page = await browser.page()

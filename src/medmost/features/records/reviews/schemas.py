@@ -26,7 +26,7 @@ class ReviewedRecord(Struct, kw_only=True):
         reference: The record's name in the journal, whose readers must not learn which record it is.
         doubts: The cause and the subject of each.
         sentence: The sentence that is the only cause, as a keyed hash and as a text.
-        words: What the record states besides numbers. A release of several records shows these.
+        statements: Each text, and each row with its value. A release of several records shows these.
     """
 
     pair: int
@@ -37,7 +37,7 @@ class ReviewedRecord(Struct, kw_only=True):
     fields: list[ReviewedField]
     doubts: list[tuple[str, str]]
     sentence: tuple[str, str] | None
-    words: list[str]
+    statements: list[tuple[str, str]]
     decided_by: str
     decided_at: float | None
 

@@ -93,19 +93,21 @@ def _describe(app: App, row: PairRow, case: Case) -> ReviewedRecord:
         fields=fields,
         doubts=[(doubt.cause, doubt.subject) for doubt in dict.fromkeys((*case.open_doubts, *case.doubts))],
         sentence=_sole_sentence(app, case),
-        words=_words(case.fields),
+        statements=_statements(case.fields),
         decided_by=case.review.by if case.review else "",
         decided_at=case.review.at if case.review else None,
     )
 
 
-def _words(fields: Fields) -> list[str]:
+def _statements(fields: Fields) -> list[tuple[str, str]]:
     """Return a result's title, sentences and rows. Any of them can be the outcome of the mentioned test."""
     rows = fields.get(ROWS) or ()
-    sentences = sentences_in(fields | {ROWS: [{"name": row.get("name")} for row in rows]})
-    values = [(row.get("name"), str(row.get("value") or "")) for row in rows]
-    lines = [f"{name}: {value}" if value.strip("0123456789.,") else name for name, value in values]
-    return list(filter(None, [fields.get(TITLE), *sentences, *lines]))
+    texts = [fields.get(TITLE), *sentences_in(fields | {ROWS: [{"name": row.get("name")} for row in rows]})]
+    statements = [(text, "") for text in texts if text]
+    for row in rows:
+        cells = (row.get("value"), row.get("unit"), row.get("flag") != "normal" and row.get("flag"))
+        statements.append((row.get("name") or "", " ".join(str(cell) for cell in cells if cell)))
+    return statements
 
 
 def _lines(value: Any, labels: dict[str, str]) -> list[str]:

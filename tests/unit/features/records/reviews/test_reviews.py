@@ -311,7 +311,7 @@ async def test_only_one_shared_sentence_is_released_together(tmp_path) -> None:
         ("ИФА: положительный.\nТест-система «КомбиБест ВИЧ-1,2».", {}, "ИФА: положительный."),
         (FOOTER, {"valueString": "+++"}, "p24: +++"),
         (None, {"valueString": "положительный", "method": {"text": "HIV Combo"}}, "p24: положительный"),
-        (FOOTER, {"valueQuantity": {"value": 12.5}}, "p24"),
+        (FOOTER, {"valueQuantity": {"value": 12.5, "unit": "S/CO"}}, "p24: 12.5 S/CO"),
     ],
 )
 async def test_release_of_a_group_shows_each_outcome(tmp_path, conclusion, row, outcome) -> None:
@@ -321,8 +321,7 @@ async def test_release_of_a_group_shows_each_outcome(tmp_path, conclusion, row, 
     async with clinic.synchronized(tmp_path) as env:
         record = (await Reviewer(env, tmp_path).records())["a"]
         assert record.sentence is not None
-        assert outcome in record.words
-        assert not re.search(r"141|12\.5", " ".join(record.words))
+        assert outcome in [": ".join(filter(None, statement)) for statement in record.statements]
 
 
 @pytest.mark.parametrize("cause", ["mention", "order"])
